@@ -1,15 +1,15 @@
-//! Divides a memory budget among the stores and queues of a node.
+//! Divides a memory budget among a node's stores and queues.
 //!
-//! A fixed part covers the node itself. The rest is divided by weights, and a protocol that is off leaves its share to
-//! the others. Shares do not lend to each other, so a flood in one protocol takes nothing from another.
+//! A fixed amount covers the node itself. The rest is divided by weight among the enabled protocols. Unused capacity is
+//! not shared, so an overloaded protocol cannot starve another.
 
 use crate::config::{Config, ConfigError, ExtraConfig};
 
-/// Memory of an idle node, and that which broadcast adds for its links and the first entries of its tables.
+/// Memory used by an idle node, and the additional memory for broadcast's links and initial table entries.
 const FIXED_BYTES: usize = 4000 * size_of::<usize>();
 const FIXED_BROADCAST_BYTES: usize = 32_000;
 
-// The weights of the shares. With all protocols they are percentages.
+// The weights of the shares. They add up to 100 when all protocols are enabled.
 const MEMBERS: usize = 24;
 const EVENTS: usize = 15;
 const RELAY: usize = 4;
@@ -20,40 +20,42 @@ const KEYS: usize = 17;
 const KEY_REPAIR: usize = 6;
 const DIRECT: usize = 3;
 
-/// Memory of a member besides its metadata: its row, its path, and the records that protocols keep for it.
+/// Memory per member, excluding metadata: its table row, its path state and each protocol's state for it.
 const MEMBER_BYTES: usize = 80 * size_of::<usize>();
-/// Memory of an origin of messages, besides the bitmap of its numbers.
+/// Memory per broadcast origin, excluding its sequence number bitmap.
 const ORIGIN_BYTES: usize = 400;
-/// Memory of a writer of keys.
+/// Memory per key-value writer.
 const WRITER_BYTES: usize = 200;
-/// Memory of the history for each byte that it counts. Short messages take more for their indexes than it assumes.
+/// Actual memory per byte that the message cache accounts for. The cache underestimates the index overhead of short
+/// messages.
 const HISTORY_FACTOR: usize = 4;
-/// The least memory of a key: its slots in the store's lists and indexes, with their spare capacity.
+/// Minimum memory per key: its slots in the store's lists and indexes, including spare capacity.
 pub(crate) const KEY_SLOT_BYTES: usize = 24 * size_of::<usize>();
-/// Memory of one entry in each of the tables for work in progress, as far as they are full at the same time.
+/// Combined memory of one entry in each table of in-flight operations that can be full simultaneously.
 const ROW_BYTES: usize = 600;
 const MIN_ROWS: usize = 16;
-/// The least memory for one unit of weight.
+/// Minimum number of bytes per unit of weight.
 const MIN_UNIT: usize = 400;
 
-/// The limits that follow from a budget, as far as [`Config`] has no field for them.
+/// The limits derived from a memory budget that have no field in [`Config`].
 #[derive(Clone, Copy, Debug)]
 #[allow(dead_code, reason = "each feature reads its own limits")]
 pub(crate) struct Budget {
-    /// Bytes of unread events. `None` without a budget.
+    /// Maximum size of the unread events in bytes, or `None` if there is no budget.
     pub(crate) events: Option<usize>,
-    /// Bytes of the key-value store, and of one value.
+    /// Maximum size of the key-value store, and of a single value, in bytes.
     pub(crate) keys: usize,
     pub(crate) value: usize,
-    /// Number of writers in the causal context.
+    /// Maximum number of writers in the causal context.
     pub(crate) writers: usize,
-    /// Bytes of direct messages in flight.
+    /// Maximum size of the direct messages in flight, in bytes.
     pub(crate) direct: usize,
-    /// Bytes in each queue of relayed packets.
+    /// Maximum size of each relay queue in bytes.
     pub(crate) relay: usize,
-    /// Number of sequence numbers that are tracked for an origin, from its first missing message on.
+    /// Number of sequence numbers tracked per origin, starting at its first missing message.
     pub(crate) sequence_span: usize,
-    /// Number of entries in a table for work in progress. It is a power of two, as the capacity of a full table is.
+    /// Maximum number of entries in a table of in-flight operations. It is a power of two, to match the table's
+    /// allocated capacity.
     pub(crate) rows: usize,
 }
 
@@ -69,7 +71,8 @@ impl Budget {
         rows: usize::MAX,
     };
 
-    /// Divides `memory` bytes, and lowers the limits of `config` to their shares. An error leaves `config` as it was.
+    /// Divides `memory` bytes into shares, and lowers the limits in `config` accordingly. On error, `config` is
+    /// unchanged.
     pub(crate) fn divide(memory: usize, config: &mut Config) -> Result<Self, ConfigError> {
         let unit = unit(memory, config)?;
         let budget = Self {
@@ -93,7 +96,7 @@ impl Budget {
             lower(&mut broadcast.max_origins, members);
             lower(&mut broadcast.history_bytes, unit * HISTORY / HISTORY_FACTOR);
             lower(&mut broadcast.ordered_bytes, unit * HISTORY / HISTORY_FACTOR / 2);
-            // One payload of half the limit may be fetched beyond it.
+            // One download, of up to half the limit, may exceed the limit.
             lower(&mut broadcast.bulk_bytes, unit * PAYLOADS / 3 * 2);
         }
         if cfg!(feature = "direct") {
@@ -107,17 +110,18 @@ impl Budget {
         self.events.is_some()
     }
 
-    /// Whether the tables have only their least size. That may exceed their share, so they cannot all keep spare capacity.
+    /// Whether the tables are at their minimum size. That can exceed their share, so they cannot all keep spare
+    /// capacity.
     pub(crate) fn is_tight(&self) -> bool {
         self.rows == MIN_ROWS
     }
 
-    /// Lowers the limit of a table whose entries take about a hundred bytes.
+    /// Applies the budget to the limit of a table whose entries use about a hundred bytes.
     pub(crate) fn cap(&self, limit: usize) -> usize {
         limit.min(self.rows)
     }
 
-    /// Lowers the limit of a table whose entries take a few words.
+    /// Applies the budget to the limit of a table whose entries use only a few words.
     #[cfg(any(feature = "broadcast", feature = "kv"))]
     pub(crate) fn cap_small(&self, limit: usize) -> usize {
         limit.min(self.rows.saturating_mul(4))
@@ -125,16 +129,16 @@ impl Budget {
 }
 
 impl ExtraConfig {
-    /// Checks whether a node with `config` can run with these settings, as [`crate::Node::set_extra`] does.
+    /// Validates these settings against `config`, with the same checks as [`crate::Node::set_extra`].
     ///
     /// # Errors
-    /// If the memory budget is too small. The error names a size that works.
+    /// Fails if the memory budget is too small. The error suggests a sufficient size.
     pub fn validate(&self, config: &Config) -> Result<(), ConfigError> {
         self.memory.map_or(Ok(()), |memory| unit(memory, config).map(drop))
     }
 }
 
-/// Returns the bytes for one unit of weight.
+/// Returns the number of bytes per unit of weight.
 fn unit(memory: usize, config: &Config) -> Result<usize, ConfigError> {
     let mut fixed = FIXED_BYTES;
     let mut weights = MEMBERS + EVENTS + RELAY + TABLES;
@@ -150,7 +154,7 @@ fn unit(memory: usize, config: &Config) -> Result<usize, ConfigError> {
     }
 
     let unit = memory.saturating_sub(fixed) / weights;
-    // The smallest shares have two units, and must hold a datagram.
+    // The smallest share is two units, and it must hold one datagram.
     if unit < MIN_UNIT.max(config.transport.datagram_mtu / 2) {
         let must = "be larger: 128000 bytes are enough, or 100 times transport.datagram_mtu if that is more";
         return Err(ConfigError { field: "extra.memory", must });

@@ -1,32 +1,34 @@
-//! Errors of a node: one small enum for each kind of operation, documented by whose fault the error is.
+//! The errors for dropped packets and rejected commands.
 
 use core::fmt;
 
 use crate::wire::DecodeError;
 
-/// Why a packet was dropped. The network is at fault. Nothing but counters has changed unless a variant says so.
+/// The reason why an incoming packet was dropped. These errors come from the network, not from the caller. Only
+/// counters have changed, unless the variant says otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PacketError {
-    /// The checksum is wrong: the packet was damaged on its way, or belongs to a cluster with another label.
+    /// The checksum does not match. The packet is corrupt, or belongs to a cluster with a different label.
     Checksum,
     /// The packet has a wire format version that this node does not support.
     Version(u8),
-    /// The packet is sealed, and this node has no keys.
+    /// The packet is sealed (encrypted), but this node has no keys.
     Sealed,
-    /// No line of this node's keyring opens the packet: it was damaged, or made by another key or for another node.
+    /// No key in this node's keyring decrypts the packet. It is corrupt, uses another key, or is meant for another
+    /// node.
     Unopened,
-    /// The packet is not sealed, and this node's keyring does not allow that.
+    /// The packet is unencrypted, and this node's keyring requires encryption.
     Unsealed,
-    /// The sealed packet came before, or too late.
+    /// The sealed packet is a replay, or is too old for the replay window.
     Replayed,
-    /// The checksum is right, but the content is not a valid packet.
+    /// The checksum matches, but the packet is malformed.
     Malformed(DecodeError),
-    /// The sender used its short name, which is not known here. The node asks it for its full identity.
+    /// The sender's short name is unknown. The node asks the sender for its full identity.
     UnknownSender,
-    /// The allow list of this node does not accept the sender.
+    /// The sender is not on this node's allow list.
     Denied,
-    /// This node's own packet came back.
+    /// This node received one of its own packets.
     OwnPacket,
     /// The node has left the cluster.
     NotRunning,
@@ -52,24 +54,24 @@ impl fmt::Display for PacketError {
 
 impl core::error::Error for PacketError {}
 
-/// Why a command was refused. The caller is at fault, and nothing has changed.
+/// The reason why a command was rejected. The node's state is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CommandError {
     /// The node is leaving or has left.
     Leaving,
-    /// The data is longer than the limit.
+    /// The data exceeds the size limit.
     TooLarge {
         /// The limit, in bytes.
         max: usize,
     },
-    /// The protocol is turned off in the configuration.
+    /// The protocol is disabled in the configuration.
     Disabled,
     /// No member with this id is known.
     UnknownMember,
     /// The member is down or has left.
     NotLive,
-    /// The member is not considered down here. If it were marked as left, it would come back at once.
+    /// This node does not consider the member down. If it were marked as left, it would rejoin immediately.
     NotDown,
     /// The port number is too high.
     UnknownPort {
@@ -81,12 +83,12 @@ pub enum CommandError {
         /// The limit.
         max: usize,
     },
-    /// The node already remembers the maximum number of contacts.
+    /// The node already has the maximum number of contacts.
     TooManyContacts {
         /// The limit.
         max: usize,
     },
-    /// The node's id does not follow from the key pair.
+    /// The node's id is not derived from this key pair.
     OtherId,
     /// A name must have 1 to 64 bytes of letters, digits, `.`, `_` and `-`.
     InvalidName,

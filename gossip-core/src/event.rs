@@ -21,175 +21,183 @@ use crate::kv::{Diff, Version};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event<P> {
-    /// The outcome of a [`crate::Node::join`]. Each contact has an outcome of its own.
+    /// The outcome of [`crate::Node::join`], reported separately for each contact (seed node).
     Join {
-        /// The address that was given as the contact.
+        /// The contact's address, as passed to `join`.
         contact: P,
-        /// The number of live members that the contact knows, itself included, or why the join failed.
+        /// The number of live members that the contact knows, including itself, or the reason why the join failed.
         result: Result<usize, JoinError>,
     },
-    /// Changes in the member table since the last batch: one entry for each member, in the order of their first change.
+    /// The member table changes since the previous batch, with one entry per member in the order of their first change.
     Members(Vec<MemberEvent<P>>),
-    /// This node may be on one side of a split network. Either it hears nobody any more, or many members went down at
-    /// about the same time: three or more that make up a quarter of the known members, or all others if there were two
-    /// or more. Reported once the numbers have settled, and again when they change by an eighth of the known members. A
-    /// mass crash looks the same. In a cluster of two, only the member's [`MemberChange::Down`] is reported.
+    /// The network may be partitioned. Either this node no longer receives any packets, or many members failed at about
+    /// the same time: at least three that make up a quarter of the known members, or all of its two or more peers.
+    ///
+    /// The event is emitted once the counts have stabilised, and again whenever they change by an eighth of the known
+    /// members. A mass failure is indistinguishable from a partition. A two-member cluster reports only
+    /// [`MemberChange::Down`].
     Partition {
-        /// Number of live members left, this node included.
+        /// Number of members that are still reachable, including this node.
         reachable: usize,
-        /// Number of members before the split: the live ones, and those declared down since one minute before it began.
-        /// Members that left do not count.
+        /// The cluster size before the partition: the live members plus those declared down since one minute before it
+        /// began. Members that left are not counted.
         roster: usize,
     },
-    /// The split reported by [`Event::Partition`] is over: fewer than an eighth of the known members are missing, or at
-    /// most one member. The others came back, left, or were forgotten (`membership.forget_after`).
+    /// The partition reported by [`Event::Partition`] has healed: fewer than an eighth of the known members are
+    /// missing, or at most one. The rest have returned, left or expired (`membership.forget_after`).
     Healed {
         /// As in [`Event::Partition`].
         reachable: usize,
         /// As in [`Event::Partition`].
         roster: usize,
     },
-    /// A contact sees this node at another address than it advertises. Either the address is translated on the way, or
-    /// the advertised one, which other members send to, is wrong. When the two agree again, the event is repeated with
-    /// the same address in both fields.
+    /// A contact sees this node at an address other than the advertised one. Either there is NAT between them, or the
+    /// advertised address, which other members send to, is wrong. When the addresses match again, the event is emitted
+    /// with the same address in both fields.
     SeenAt {
-        /// The address that packets of this node come from.
+        /// The source address of this node's packets, as seen by the contact.
         observed: P,
         /// The address that this node advertises.
         advertised: P,
     },
-    /// Datagrams of the usual length do not reach a peer. The node sends it shorter ones for ten minutes. Messages that
-    /// cannot be divided may not arrive there. A lower `transport.datagram_mtu` on all members helps.
+    /// The path MTU to a peer is too small for full-size datagrams, so the node sends it smaller ones for ten minutes.
+    /// Messages that cannot be split may not reach the peer. To fix this, lower `transport.datagram_mtu` on all
+    /// members.
     NarrowPath {
-        /// The peer.
+        /// The peer's address.
         peer: P,
     },
-    /// A member of another cluster asked to join and was refused, because neither application had named the other as a
-    /// contact. Usually the address of a failed member was used again. [`crate::Node::join`] merges the two clusters.
+    /// A join request from a member of another cluster was rejected, because neither side has configured the other as a
+    /// contact. This usually means that a failed member's address has been reused. Call [`crate::Node::join`] to merge
+    /// the clusters.
     Stranger {
-        /// The member that was refused.
+        /// The id of the rejected member.
         id: NodeId,
-        /// Its address.
+        /// The address of the rejected member.
         addr: P,
     },
-    /// A packet came that is sealed by a key outside of this node's keyring. Its sender has another keyring, or belongs to
-    /// another cluster. Reported at most once a minute.
+    /// A packet arrived that is encrypted with a key outside this node's keyring. The sender has a different keyring or
+    /// belongs to another cluster. Reported at most once a minute.
     #[cfg(feature = "sealed")]
     ForeignKey {
         /// The address of the sender.
         peer: P,
-        /// The first two digits of the key's id: [`crate::KeyId::mark`].
+        /// The first two digits of the key's id; see [`crate::KeyId::mark`].
         mark: u8,
     },
-    /// Two live nodes claim the same id. Both of them report it, and so do members that heard both. The one with the
-    /// higher generation keeps the id; if the generations are equal, the one at the lower address. The other stops
-    /// without a goodbye and reports [`Event::Left`].
+    /// Two live nodes are using the same id. Both report the conflict, as do members that have heard from both.
+    ///
+    /// The node with the higher generation keeps the id, and the lower address breaks a tie. The other node stops
+    /// without announcing a departure, and emits [`Event::Left`].
     Namesake {
-        /// The id that both claim.
+        /// The conflicting id.
         id: NodeId,
         /// The node that keeps the id.
         winner: Claimant<P>,
-        /// The node that gives it up.
+        /// The node that gives up the id.
         loser: Claimant<P>,
     },
-    /// The node has left the cluster. It sends and answers nothing any more.
+    /// The node has left the cluster, and no longer sends or responds to packets.
     Left,
     /// A broadcast message, delivered once.
     #[cfg(feature = "broadcast")]
     Broadcast(Message),
-    /// Nobody acknowledged a message of this node although it was sent again, or there is nobody to send it to. Members
-    /// that join or come back while the message is kept still receive it; see
-    /// [`crate::broadcast::Broadcasts::delivery`]. Reported once for each message.
+    /// No member acknowledged one of this node's broadcast messages despite retransmission, or there are no members to
+    /// send it to. Members that join or recover while the message is cached still receive it; see
+    /// [`crate::broadcast::Broadcasts::delivery`]. Reported once per message.
     #[cfg(feature = "broadcast")]
     Unacknowledged(MessageId),
-    /// Some or all broadcast messages in this range are missing, and the node has stopped waiting for them. No history
-    /// within reach holds them, later messages arrived without them, an ordered message waited for them too long, or
-    /// nobody has their large payloads any more. Messages sent before this member joined are not reported.
+    /// Some or all broadcast messages in this range were lost, and the node has stopped waiting for them.
+    ///
+    /// This happens if no reachable member has them cached, later messages arrived without them, an ordered message
+    /// timed out waiting for them, or their large payloads are no longer available. Messages published before this
+    /// member joined are not reported.
     #[cfg(feature = "broadcast")]
     Gap {
-        /// The member that sent the messages, and its generation.
+        /// The publisher's id and generation.
         origin: Identity,
-        /// The first number that is missing.
+        /// The first missing sequence number.
         first: u64,
-        /// The last number that may be missing.
+        /// The last sequence number that may be missing.
         last: u64,
     },
-    /// A survey of a message has ended: the requested share was reached, or the time is over.
+    /// A coverage survey for a message has finished, because it reached the requested share of members or timed out.
     #[cfg(feature = "broadcast")]
     Coverage(MessageId, Coverage),
     /// A direct message, delivered once.
     #[cfg(feature = "direct")]
     Direct(Direct),
-    /// The outcome of a [`crate::Node::send_to`]: the receiver has the message, or why the node gave up.
+    /// The outcome of [`crate::Node::send_to`].
     #[cfg(feature = "direct")]
     Sent {
-        /// The message.
+        /// The message's id.
         id: DirectId,
-        /// Success, or why the message was not delivered.
+        /// `Ok` if the receiver has the message, or the reason why delivery failed.
         result: Result<(), Undelivered>,
     },
-    /// A key's value changed, by a write here or on another member.
+    /// A key's value changed because of a local or remote write.
     #[cfg(feature = "kv")]
     Kv(KvEvent),
-    /// A write has the number of acknowledgements that [`crate::kv::KvMut::await_acks`] asked for.
+    /// A write has received the number of acknowledgements requested with [`crate::kv::KvMut::await_acks`].
     #[cfg(feature = "reports")]
     Acknowledged(Version),
     /// The result of a comparison started by [`crate::kv::KvMut::diff`].
     #[cfg(feature = "reports")]
     Compared(Arc<Diff>),
-    /// A member has lacked writes of the key-value store for longer than a probe interval, or is silent while writes
-    /// are made. [`crate::Node::monitor`] tells which members lack how much.
+    /// A member has been missing key-value writes for longer than a probe interval, or is unresponsive while writes are
+    /// being made. [`crate::Node::monitor`] shows which members are lagging, and by how much.
     #[cfg(feature = "kv")]
     Diverged {
-        /// Number of members that lack writes.
+        /// Number of members that are missing writes.
         lagging: usize,
-        /// Number of all members. Those that left do not count.
+        /// Total number of members, excluding those that have left.
         known: usize,
     },
-    /// No member lacks writes any more, as far as this node knows. It follows an [`Event::Diverged`].
+    /// As far as this node knows, all members have caught up since the last [`Event::Diverged`].
     #[cfg(feature = "kv")]
     Converged {
         /// As in [`Event::Diverged`].
         known: usize,
     },
-    /// Another member's clock is ahead of this node's by more than `kv.max_clock_drift`. Its values win over others
-    /// that are written at the same time. Reported at most once a minute.
+    /// Another member's clock is more than `kv.max_clock_drift` ahead of this node's, so its writes win over concurrent
+    /// ones. Reported at most once a minute.
     #[cfg(feature = "kv")]
     ClockSkew {
         /// The difference in milliseconds.
         ahead_ms: u64,
     },
-    /// The application polled too slowly, and this many events of one kind were dropped from this point on. The member
-    /// table and the key-value store still hold the current state. [`crate::Config::max_events`] lists the kinds.
+    /// The application polled too slowly, so this many events of one kind were dropped at this point in the stream. The
+    /// member table and the key-value store are still up to date. [`crate::Config::max_events`] lists the kinds.
     Lagged(u64),
-    /// This node has stopped waiting for a member or for a reader there, which now misses messages. Reported once, until
-    /// that member has missed none for five minutes. [`crate::broadcast::Broadcasts::laggards`] has the count.
+    /// This node has stopped applying backpressure for a slow member or one of its readers, which is now missing
+    /// messages. The event is not repeated until that member has missed none for five minutes.
+    /// [`crate::broadcast::Broadcasts::laggards`] has the count.
     #[cfg(feature = "broadcast")]
     LeftBehind(NodeId),
-    /// [`crate::Node::access_status`] has changed. Store [`crate::Node::saved_access`] now.
+    /// [`crate::Node::access_status`] has changed. Persist [`crate::Node::saved_access`] now.
     #[cfg(feature = "access")]
     Access,
 }
 
-/// One of two nodes that claim the same id.
+/// One of two nodes that are using the same id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claimant<P> {
-    /// The generation under which it claims the id.
+    /// The node's generation.
     pub generation: u64,
-    /// The address where it answers.
+    /// The address at which the node responds.
     pub addr: P,
 }
 
-/// One member's change, as seen by this node.
+/// A change to one member, as seen by this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberEvent<P> {
-    /// The member.
+    /// The member's id.
     pub id: NodeId,
-    /// Its generation.
+    /// The member's generation.
     pub generation: u64,
-    /// Its incarnation after the change.
+    /// The member's incarnation after the change.
     pub incarnation: u64,
-    /// Its address.
+    /// The member's address.
     pub addr: P,
     /// The kind of change.
     pub change: MemberChange,
@@ -199,15 +207,17 @@ pub struct MemberEvent<P> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MemberChange {
-    /// The member is alive: it is new, came back, or is no longer suspected.
+    /// The member is alive. It has joined or recovered, or is no longer suspected.
     Up,
     /// The member's address, metadata or hints changed.
     Updated,
-    /// The member is alive again, but flapping: it failed or nearly failed three times within about ten minutes.
-    /// Reported once in place of [`Self::Up`]. Until the member has been well for ten minutes, it may be silent four
-    /// times as long, and [`Self::Suspect`] is not reported for it. [`Self::Down`] and [`Self::Up`] still are.
+    /// The member is alive again but flapping: it has failed or nearly failed three times in about ten minutes. This is
+    /// reported once, instead of [`Self::Up`].
+    ///
+    /// Until the member has been healthy for ten minutes, its suspicion timeout is four times as long and
+    /// [`Self::Suspect`] is suppressed. [`Self::Down`] and [`Self::Up`] are still reported.
     Flapping,
-    /// The member does not answer. It is still a member and may refute the suspicion.
+    /// The member is not responding. It is still a member and may refute the suspicion.
     Suspect,
     /// The member failed.
     Down,
@@ -219,8 +229,8 @@ pub enum MemberChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JoinError {
-    /// The contact did not answer within `membership.join_timeout`. The node remembers it, and while it is alone it
-    /// tries again every `membership.reconnect_interval`. If the contact answers, another [`Event::Join`] follows.
+    /// The contact did not respond within `membership.join_timeout`. While the node has no peers, it retries every
+    /// `membership.reconnect_interval`. If the contact responds later, another [`Event::Join`] is emitted.
     NoAnswer,
 }
 
@@ -234,6 +244,6 @@ impl fmt::Display for JoinError {
 
 impl core::error::Error for JoinError {}
 
-/// Index of a member's change in the open batch. It may be stale, so compare the id found there.
+/// The index of a member's change in the pending event batch. It may be stale, so verify the id at that index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct BatchPlace(pub(crate) u32);

@@ -1,6 +1,6 @@
-//! Tells `tracing` the reason for a decision. Without that feature the arguments are not even compiled.
+//! Logs the reasons for protocol decisions through `tracing`. Without that feature, the arguments are not compiled.
 
-/// Takes a level, such as `INFO`, and the fields and the message of `tracing::event!`.
+/// Logs an event. The arguments are a level such as `INFO`, followed by fields and a message as in `tracing::event!`.
 macro_rules! explain {
     ($level:ident, $($event:tt)*) => {{
         #[cfg(feature = "tracing")]

@@ -1,7 +1,7 @@
-//! The members to which a node hands its writes and messages over before it leaves.
+//! Selects the members to which a node hands off its writes and messages during a graceful leave.
 //!
-//! One member is not enough, because it may be about to leave too. So a node asks all members of a small cluster, and a
-//! sample of a large one.
+//! A single target is not enough, because it may be about to leave too. The node therefore uses all members of a small
+//! cluster, or a random sample of a large one.
 
 use alloc::vec::Vec;
 
@@ -10,7 +10,7 @@ use crate::membership::{MemberIndex, Table};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 
-/// A set of heirs, with one bit for each.
+/// A bitset with one bit per handoff target.
 pub(crate) type HeirSet = u16;
 
 const MAX_HEIRS: usize = HeirSet::BITS as usize;
@@ -19,20 +19,20 @@ const MAX_HEIRS: usize = HeirSet::BITS as usize;
 pub(crate) struct Heirs(Vec<(MemberIndex, Identity)>);
 
 impl Heirs {
-    /// Adds live members while there is room.
+    /// Adds random live members until the list is full.
     pub(crate) fn fill<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
         let is_new = |row| !self.0.contains(&(row, cx.table.row(row).member));
         let rows = cx.table.sample(cx.rng, MAX_HEIRS - self.0.len(), is_new);
         self.0.extend(rows.into_iter().map(|row| (row, cx.table.row(row).member)));
     }
 
-    /// Returns the bit and the address of each heir that is still live.
+    /// Returns the bit and address of each target that is still live.
     pub(crate) fn live<'a, P: Peer>(&'a self, table: &'a Table<P>) -> impl Iterator<Item = (HeirSet, Target<P>)> + 'a {
         let live = self.0.iter().enumerate().filter(|(_, (row, member))| table.is_member(*row, *member));
         live.map(|(at, (row, _))| (1 << at, Target::member(table, *row)))
     }
 
-    /// Returns the bit of a sender, if that is an heir.
+    /// Returns the sender's bit if it is a handoff target.
     pub(crate) fn find<P: Peer>(&self, from: &Source<'_, P>) -> Option<HeirSet> {
         let at = self.0.iter().position(|(_, member)| *member == from.sender)?;
         from.is_known().then_some(1 << at)

@@ -6,8 +6,8 @@ use core::str::FromStr;
 
 use siphasher::sip128::{Hasher128 as _, SipHasher24};
 
-/// The permanent name of a member: 128 bits, either random or the hash of its public key or of its name. Two live
-/// members must never share one.
+/// A member's permanent 128-bit id, which is either random or a hash of its public key or name. It must be unique among
+/// live members.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId([u8; 16]);
 
@@ -17,7 +17,7 @@ impl NodeId {
         Self(bytes)
     }
 
-    /// Returns the id for a human-readable name: SipHash-2-4-128 of the name under the all-zero key.
+    /// Derives an id from a human-readable name, using SipHash-2-4-128 with the all-zero key.
     ///
     /// ```
     /// use gossip_core::NodeId;
@@ -48,7 +48,7 @@ impl fmt::Debug for NodeId {
     }
 }
 
-/// The error for a string that is not 32 hexadecimal digits.
+/// The error returned when parsing an id that is not 32 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InvalidNodeId;
 
@@ -71,7 +71,7 @@ impl FromStr for NodeId {
     }
 }
 
-/// 32 hexadecimal digits in formats for people, such as JSON, and 16 bytes in others.
+/// Serialises as 32 hexadecimal digits in human-readable formats such as JSON, and as 16 bytes otherwise.
 #[cfg(feature = "serde")]
 impl serde::Serialize for NodeId {
     fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
@@ -90,14 +90,14 @@ impl<'de> serde::Deserialize<'de> for NodeId {
     }
 }
 
-/// A member's id, and the generation that tells its restarts apart.
+/// Identifies one process lifetime of a member by its id and generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Identity {
     /// The member's id.
     pub id: NodeId,
-    /// A number that grows with each start of the member: a persisted counter, or the Unix time in milliseconds if
-    /// there is no disk. It separates the runs of a member, in incarnations as in the versions of its writes.
+    /// A number that increases each time the member starts: a persisted counter or, without a disk, the Unix time in
+    /// milliseconds. Incarnation numbers and write versions are scoped to a generation.
     pub generation: u64,
 }
 

@@ -1,10 +1,11 @@
-//! The lanes on which packets travel.
+//! The two transport channels (*lanes*) that carry packets: datagrams and streams.
 
-/// The way a packet travels. Both lanes may lose, duplicate and reorder.
+/// The transport channel for a packet. Both lanes may lose, duplicate and reorder packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// For small and urgent packets: one datagram of at most `transport.datagram_mtu` bytes.
+    /// For small, latency-sensitive packets. Each is one datagram of at most `transport.datagram_mtu` bytes.
     Datagram,
-    /// For large and patient packets: one frame of at most `transport.stream` bytes. Not used without that setting.
+    /// For large packets that can tolerate delay. Each is one frame of at most `transport.stream` bytes. This lane is
+    /// used only if that setting is present.
     Stream,
 }

@@ -1,33 +1,33 @@
-//! Protocols above the node, which use its public API only.
+//! The interface for protocols that run on top of a node and use only its public API.
 
 use crate::event::Event;
 use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// A protocol above a node, such as a task queue or a committee. It does no I/O. The program that drives the node also
-/// drives its layers: it hands them each event of the node, and calls them when their deadline has passed.
+/// A sans-IO protocol on top of a node, such as a task queue or a consensus group. The node's driver also drives its
+/// layers, by passing them every event and calling them when their deadlines expire.
 ///
-/// `gossip_handle::Handle::attach` does so for the async adapters, and `gossip_sim::lab` in simulated clusters.
+/// `gossip_handle::Handle::attach` does this for the async adapters, and `gossip_sim::lab` for simulated clusters.
 pub trait Layer<P: Peer> {
     /// Port of this layer's direct messages, below [`crate::direct::PORTS`].
     fn port(&self) -> u8;
 
-    /// Whether direct messages to this port are for this layer. A layer that is made of others has several ports.
+    /// Whether this layer handles direct messages on `port`. A layer composed of other layers uses several ports.
     fn uses_port(&self, port: u8) -> bool {
         port == self.port()
     }
 
-    /// Handles an event of the node. Returns true if the event was for this layer alone: a direct message to its port, or
-    /// the outcome of one that it sent.
+    /// Handles an event from the node. Returns true if the layer consumed it, which is the case for a direct message to
+    /// its port and for the outcome of one that it sent.
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool;
 
-    /// Acts on every deadline that has passed.
+    /// Handles all expired timers.
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant);
 
-    /// The next deadline.
+    /// Returns the next time at which [`Self::handle_timeout`] must be called.
     fn poll_timeout(&self) -> Option<Instant>;
 
-    /// Whether the layer has news for the application, which takes them by a method of the layer's own.
+    /// Whether the layer has output for the application. Each layer has its own method for retrieving it.
     fn has_news(&self) -> bool;
 }

@@ -1,10 +1,10 @@
-//! Payloads on their way from the application into the node.
+//! Borrowed or owned payloads that the application passes to the node.
 
 use core::ops::Deref;
 
 use bytes::Bytes;
 
-/// A payload that the application lends or hands over. The node copies a borrowed one only after it has accepted it.
+/// A borrowed or owned payload. A borrowed one is copied only after the node has accepted it.
 #[derive(Debug)]
 pub(crate) enum Payload<'a> {
     Borrowed(&'a [u8]),

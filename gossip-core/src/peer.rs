@@ -4,22 +4,23 @@ use core::fmt::{self, Debug};
 use core::hash::Hash;
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// A transport address. `SocketAddr`, `u64` and `[u8; 32]` are provided; an adapter defines a newtype for anything
-/// else.
+/// A transport address. It is implemented for `SocketAddr`, `u64` and `[u8; 32]`, and adapters can implement it for
+/// their own newtypes.
 ///
 /// The encoding must be canonical: `decode` accepts exactly the byte strings that `encode` writes.
 pub trait Peer: Clone + Eq + Hash + Ord + Debug + Send + 'static {
     /// Maximum length of an encoding in bytes, at most 255.
     const MAX_LEN: usize;
 
-    /// Writes the canonical encoding to the front of `to` and returns its length. `to` has room for [`Peer::MAX_LEN`].
+    /// Writes the canonical encoding to the start of `to`, which has at least [`Peer::MAX_LEN`] bytes, and returns its
+    /// length.
     fn encode(&self, to: &mut [u8]) -> usize;
 
-    /// Reads an address that [`Peer::encode`] wrote. `from` has exactly its length.
+    /// Decodes an address written by [`Peer::encode`]. `from` contains exactly one encoded address.
     fn decode(from: &[u8]) -> Result<Self, InvalidPeer>;
 }
 
-/// The error for bytes that are not an address of this transport.
+/// The error returned for bytes that are not a valid address for this transport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InvalidPeer;
 
@@ -31,8 +32,8 @@ impl fmt::Display for InvalidPeer {
 
 impl core::error::Error for InvalidPeer {}
 
-/// Four or sixteen address bytes, then the port, big-endian. An IPv4-mapped IPv6 address is written as IPv4. The flow
-/// label and the scope id only make sense on the sender's machine and are left out.
+/// Encoded as the 4- or 16-byte IP address followed by the big-endian port. An IPv4-mapped IPv6 address is encoded as
+/// IPv4. The flow label and scope id are omitted, because they are meaningful only on the sender's machine.
 impl Peer for SocketAddr {
     const MAX_LEN: usize = 18;
 
@@ -73,7 +74,7 @@ impl Peer for SocketAddr {
     }
 }
 
-/// Eight bytes, big-endian.
+/// Encoded as eight big-endian bytes.
 impl Peer for u64 {
     const MAX_LEN: usize = 8;
 
@@ -87,7 +88,7 @@ impl Peer for u64 {
     }
 }
 
-/// The bytes themselves: a public key or its hash.
+/// Encoded verbatim. Such an address is typically a public key or its hash.
 impl Peer for [u8; 32] {
     const MAX_LEN: usize = 32;
 

@@ -1,10 +1,10 @@
-//! The random numbers of a node, all drawn from one seed.
+//! A node's random number generator and keyed hasher, both derived from the seed that the caller supplies.
 
 use chacha20::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 use siphasher::sip::SipHasher13;
 
-/// ChaCha8 with the caller's seed: reproducible, and unpredictable to outsiders.
+/// A ChaCha8 generator, which is reproducible from its seed but unpredictable without it.
 #[derive(Debug)]
 pub(crate) struct Rng(ChaCha8Rng);
 
@@ -33,7 +33,7 @@ impl Rng {
     }
 }
 
-/// SipHash-1-3 under a key that only this node knows, so that nobody can craft keys for one bucket of its maps.
+/// SipHash-1-3 with a secret per-node key, which protects the node's hash maps against hash flooding.
 #[derive(Clone, Debug)]
 pub(crate) struct MapHasher {
     sip: SipHasher13,
@@ -53,12 +53,13 @@ impl MapHasher {
         core::hash::Hasher::finish(&hasher)
     }
 
-    /// Hashes plain bytes. This is cheaper than [`Self::hash`], and gives another result for the same value.
+    /// Hashes raw bytes. This is faster than [`Self::hash`], but the two give different results for the same value.
     pub(crate) fn hash_bytes(&self, bytes: &[u8]) -> u64 {
         self.sip.hash(bytes)
     }
 
-    /// Hashes a keyed hash: multiplies it by a secret odd number, and folds the product in half.
+    /// Cheaply rehashes a value that is already a keyed hash, by multiplying it by a secret odd number and XORing the
+    /// high half of the product into the low half.
     pub(crate) fn spread(&self, hash: u32) -> u64 {
         let product = u64::from(hash).wrapping_mul(self.odd);
         product ^ (product >> 32)

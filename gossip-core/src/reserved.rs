@@ -1,59 +1,61 @@
-//! The ports, keys and topics that this project's own protocols use. Applications must choose others.
+//! The ports, keys and topics reserved for the built-in protocols. Applications must not use them.
 
-/// Ports of direct messages.
+/// Reserved direct message ports.
 pub mod port {
-    /// Messages of `gossip send`.
+    /// Messages sent with `gossip send`.
     pub const MESSAGES: u8 = 0;
     /// Replies to queries.
     pub const QUERIES: u8 = 1;
     /// Probes and reports of reachability tests.
     pub const REACHABILITY: u8 = 2;
-    /// Tasks.
+    /// The task queue.
     pub const TASKS: u8 = 3;
-    /// The committee.
+    /// The committee (consensus group).
     pub const COMMITTEE: u8 = 4;
 }
 
-/// Keys of the key-value store.
+/// Reserved keys in the key-value store. An *own* key is in one member's namespace, and any member can write a *shared*
+/// key.
 pub mod key {
-    /// Shared key that names the members of the committee.
+    /// Shared key that lists the committee's members.
     pub const COMMITTEE: &[u8] = b"_committee";
-    /// Own key with the skills of a member's workers.
+    /// Own key that lists the skills (task types) of a member's workers.
     pub const WORK: &[u8] = b"work";
-    /// Own key with a member's opinions on workers. Lists and watches of keys leave it out.
+    /// Own key with a member's ratings of workers. It is hidden from key listings and watches.
     pub const OPINIONS: &[u8] = b"_gossip/opinions";
-    /// Prefix of the own keys that show by which invites a member has come. Lists and watches of keys leave them out.
+    /// Prefix of the own keys that record the invites through which a member joined. They are hidden from key listings
+    /// and watches.
     pub const ACCESS: &[u8] = b"_gossip/access/";
     /// Own key with a member's agent card.
     pub const CARD: &[u8] = b"card";
     /// Prefix of the own keys with a member's contributions to aggregates.
     pub const AGGREGATES: &str = "aggregate/";
 
-    /// Whether members write a key for themselves. Lists and watches leave it out.
+    /// Whether a key is for internal use, and therefore hidden from key listings and watches.
     #[doc(hidden)]
     pub fn is_internal(is_shared: bool, name: &[u8]) -> bool {
         if is_shared { name == COMMITTEE } else { name == OPINIONS || name.starts_with(ACCESS) }
     }
 }
 
-/// Keys that the committee agrees on.
+/// Reserved keys in the committee's linearizable store.
 pub mod agreed {
-    /// The size to which the committee grows by itself.
+    /// The target size up to which the committee grows automatically.
     pub const GROWTH: &str = "_committee";
-    /// Prefix of the permits to start a task that must start only once.
+    /// Prefix of the permits that authorise starting an at-most-once task.
     pub const PERMITS: &str = "started/";
 }
 
-/// Topics of broadcasts.
+/// Reserved broadcast topics.
 pub mod topic {
-    /// Writes of the key-value store. The application never sees this topic.
+    /// Key-value writes. This topic is never delivered to the application.
     pub const KV: &[u8] = b"\0kv";
     /// Prefix of the topics below.
     pub const PREFIX: &[u8] = b"@gossip/";
-    /// Questions of queries.
+    /// Query requests.
     pub const QUERY: &[u8] = b"@gossip/query";
-    /// Questions of reachability tests.
+    /// Reachability test requests.
     pub const REACH: &[u8] = b"@gossip/reach";
-    /// Reports of reachability tests that could not be sent to the asking member directly.
+    /// Reachability reports that could not be sent directly to the requester.
     pub const REACH_REPORT: &[u8] = b"@gossip/reach-report";
 }

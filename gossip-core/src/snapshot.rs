@@ -1,4 +1,4 @@
-//! The state that a node needs after a restart, as versioned and checksummed bytes.
+//! The versioned, checksummed snapshot format for the state that a node needs after a restart.
 //!
 //! ```text
 //! "gossip-snapshot" 2 | members: count, (address length 1, address)...
@@ -6,17 +6,21 @@
 //!   | keys: count, (owner: 0, or 1 and id 16; key length 4, key, milliseconds to live 8, length 4, what is known of it)...
 //!   | SipHash-2-4 of all before it under the zero key, 8
 //! ```
-//! The members are the live ones, and then up to 64 that are down or were not met since the last restart.
-//! Counts are 4 bytes, and integers are big-endian. The milliseconds to live of a key without expiry have all bits set.
-//! The state of a key is encoded as in the wire format's full entries. Runs and keys belong to the key-value store. A
-//! node without the key-value store writes none, and skips them when it reads a snapshot. The last key may be an
-//! *annex* with the date and the doubted writes.
 //!
-//! A node that keeps a journal writes version 3, in which the snapshot's position in the journal, 16 bytes, follows
-//! the version.
+//! Counts have 4 bytes, and all integers are big-endian.
 //!
-//! If a member has hints of its transport, the version is 4 in place of 2, and 5 in place of 3. Each address is then
-//! followed by the length of its hints, 2 bytes, and the hints.
+//! The member list has the live members, followed by up to 64 that are down or have not been seen since the last
+//! restart.
+//!
+//! The runs (ranges of seen versions) and keys belong to the key-value store. A node without the store writes none, and
+//! skips them when reading. A key's state is encoded like a full entry in the wire format, and a TTL with all bits set
+//! means no expiry. The last key may be an *annex*, which holds the wall-clock time and the writes that are not known
+//! to be superseded.
+//!
+//! A node with a journal writes version 3, which adds the snapshot's 16-byte journal position after the version.
+//!
+//! If any member has transport hints, versions 4 and 5 replace versions 2 and 3 respectively. Each address is then
+//! followed by its hints, with a 2-byte length prefix.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -34,7 +38,7 @@ use crate::time::Instant;
 
 pub(crate) const MAGIC: &[u8; 16] = b"gossip-snapshot\x02";
 
-/// The optional parts of a snapshot, which its version tells.
+/// Which optional fields a snapshot contains, as determined by its version.
 #[derive(Clone, Copy)]
 pub(crate) struct Layout {
     pub(crate) has_position: bool,
@@ -58,8 +62,8 @@ impl Layout {
     }
 }
 
-/// State to keep for a restart, from [`crate::Node::snapshot`]: the addresses and hints of members, and the
-/// key-value store.
+/// The state to persist across a restart: member addresses and hints, and the key-value store. It is returned by
+/// [`crate::Node::snapshot`].
 #[derive(Debug)]
 pub struct Snapshot<'a, P: Peer> {
     pub(crate) table: &'a Table<P>,
@@ -72,7 +76,7 @@ pub struct Snapshot<'a, P: Peer> {
 }
 
 impl<P: Peer> Snapshot<'_, P> {
-    /// The snapshot as bytes, for [`crate::Node::restore`].
+    /// Encodes the snapshot for [`crate::Node::restore`].
     pub fn to_vec(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.put_version(&mut out);
@@ -82,8 +86,8 @@ impl<P: Peer> Snapshot<'_, P> {
         seal(out)
     }
 
-    /// Appends the next piece, of about `len` bytes, to `out`, and returns whether another one may follow. The node may
-    /// be used in between. The snapshot holds at least the state at the first piece.
+    /// Appends the next chunk of about `len` bytes to `out`, and returns whether more may follow. You can keep using
+    /// the node between calls. The snapshot includes at least the state at the time of the first chunk.
     #[cfg(feature = "kv")]
     pub fn piece(&self, pieces: &mut SnapshotPieces, len: usize, out: &mut Vec<u8>) -> bool {
         let before = out.len();
@@ -127,9 +131,11 @@ impl<P: Peer> Snapshot<'_, P> {
     }
 }
 
-/// Progress of a snapshot that is read with [`Snapshot::piece`]. Reading in pieces avoids a copy of a large map, and
-/// long pauses of the node. Two numbers are only known after the last piece: [`Self::count`], which belongs inside the
-/// snapshot, and then the [`SnapshotSum`] of all its bytes, which follows them.
+/// The progress of encoding a snapshot in chunks with [`Snapshot::piece`], which avoids copying a large store or
+/// blocking the node for long.
+///
+/// After the last chunk, write [`Self::count`] at its offset in the snapshot, and then append the [`SnapshotSum`] of
+/// all bytes.
 #[cfg(feature = "kv")]
 #[derive(Debug)]
 pub struct SnapshotPieces {
@@ -137,19 +143,19 @@ pub struct SnapshotPieces {
     count_at: u64,
     count: u32,
     place: SnapshotCursor,
-    /// The time of the first piece. Lifetimes of keys count from it.
+    /// The time of the first chunk. Key TTLs are relative to it.
     began: Instant,
     date: Option<u64>,
 }
 
 #[cfg(feature = "kv")]
 impl SnapshotPieces {
-    /// Starts before the first piece.
+    /// Creates the state for a new snapshot.
     pub fn new() -> Self {
         Self { len: 0, count_at: 0, count: 0, place: SnapshotCursor::Live(None), began: Instant::ZERO, date: None }
     }
 
-    /// An offset in the snapshot, and the bytes to write there.
+    /// Returns the offset of the key count in the snapshot, and the bytes to write there after the last chunk.
     pub fn count(&self) -> (u64, [u8; 4]) {
         (self.count_at, self.count.to_be_bytes())
     }
@@ -162,29 +168,29 @@ impl Default for SnapshotPieces {
     }
 }
 
-/// The checksum of a snapshot, computed from its bytes in pieces of any size.
+/// Computes a snapshot's checksum incrementally, from chunks of any size.
 #[derive(Clone, Debug, Default)]
 pub struct SnapshotSum(SipHasher24);
 
 impl SnapshotSum {
-    /// Adds the next bytes.
+    /// Feeds the next bytes into the checksum.
     pub fn add(&mut self, bytes: &[u8]) {
         self.0.write(bytes);
     }
 
-    /// Returns the checksum, which ends the snapshot.
+    /// Returns the checksum, which must be appended to the snapshot.
     pub fn finish(&self) -> [u8; 8] {
         self.0.finish().to_be_bytes()
     }
 }
 
-/// Begins a snapshot, up to its first list.
+/// Returns the snapshot header that precedes the first list.
 #[cfg(feature = "kv")]
 pub(crate) fn begin() -> Vec<u8> {
     Vec::from(MAGIC.as_slice())
 }
 
-/// Completes a snapshot after its last list.
+/// Completes a snapshot by appending its checksum.
 pub(crate) fn seal(mut out: Vec<u8>) -> Vec<u8> {
     let sum = checksum(&out);
     out.extend_from_slice(&sum);
@@ -216,13 +222,13 @@ pub(crate) fn checksum(bytes: &[u8]) -> [u8; 8] {
     sum.finish()
 }
 
-/// Why a snapshot was refused. The node has not changed.
+/// The reason why a snapshot was rejected. The node's state is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SnapshotError {
-    /// The bytes are not a snapshot, or one of another version.
+    /// The bytes are not a snapshot, or its version is unsupported.
     Format,
-    /// The snapshot is damaged or cut short.
+    /// The snapshot is corrupt or truncated.
     Damaged,
 }
 
@@ -260,7 +266,7 @@ impl<'a, P: Peer> Content<'a, P> {
     }
 }
 
-/// Reads fields from the front of a snapshot.
+/// A cursor that decodes the fields of a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reader<'a>(Cursor<'a>);
 
@@ -301,7 +307,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn list<T>(&mut self, mut read: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
-        // The vector grows with the items that are really there; the count may be wrong.
+        // Do not preallocate from the count, because it may be corrupt.
         (0..self.u32()?).map(|_| read(self)).collect()
     }
 }
@@ -318,7 +324,7 @@ mod tests {
         Node::new(me, 1, Config::lan(), [1; 32], Instant::ZERO).unwrap()
     }
 
-    /// Reads pieces of `len` bytes, and changes the node after each.
+    /// Encodes a snapshot in chunks of `len` bytes, calling `change` after each.
     fn read(node: &mut Node<u64>, len: usize, mut change: impl FnMut(&mut Node<u64>)) -> Vec<u8> {
         let (mut pieces, mut out) = (SnapshotPieces::new(), Vec::new());
         while node.snapshot().piece(&mut pieces, len, &mut out) {
@@ -340,7 +346,7 @@ mod tests {
         node
     }
 
-    /// A snapshot of this version with the member at address 7, and these bytes after the address.
+    /// Builds a snapshot of this version with one member at address 7, followed by `hints`.
     fn with_member(version: u8, hints: &[u8]) -> Vec<u8> {
         let mut out = [&b"gossip-snapshot"[..], &[version, 0, 0, 0, 1]].concat();
         put_addr(&mut out, &7_u64);
@@ -394,7 +400,7 @@ mod tests {
         let mut node = filled();
         let mut number = 0_u8;
         let snapshot = read(&mut node, 300, |node| {
-            // Keys before and after the position of the reader are created, changed, deleted and set again.
+            // Create, update, delete and recreate keys on both sides of the snapshot cursor.
             for key in [number, 59 - number, 100 + number] {
                 let mut kv = node.kv_mut(Instant::ZERO);
                 if key % 2 == 0 && kv.delete(Scope::Shared, &[key]).is_ok() {
@@ -415,7 +421,7 @@ mod tests {
             let known = [then, now, Some(b"new".to_vec())];
             assert!(known.contains(&restored), "{key}: {restored:?} is none of {known:?}");
         }
-        // The first node's later writes bring the rest.
+        // A later snapshot of the first node supplies the remaining writes.
         next.restore(Instant::ZERO, &node.snapshot().to_vec()).unwrap();
         assert_eq!(next.kv().fingerprint(), node.kv().fingerprint());
     }

@@ -1,22 +1,22 @@
-//! Counters for everything that a node does, drops or refuses, one for each reason, and the peak sizes of its queues.
+//! Counters for a node's activity and for each reason to drop or reject data, and the high-water marks of its queues.
 
-/// Description of one counter of `S`, for programs that show or export all of them.
+/// Describes one counter of `S`, for programs that display or export all counters.
 #[derive(Debug)]
 pub struct CounterInfo<S> {
     /// Name of the field.
     pub field: &'static str,
     /// Returns the value of the field.
     pub read: fn(&S) -> u64,
-    /// Name of the metric, without a prefix. Counters of one metric follow each other.
+    /// The metric name, without a prefix. Counters that share a metric are adjacent.
     pub metric: &'static str,
-    /// Value of the label `reason`, if the metric has several counters.
+    /// The value of the `reason` label, if the metric has several counters.
     pub reason: Option<&'static str>,
     /// Description of the metric, in one line.
     pub help: &'static str,
 }
 
-/// Declares each counter with its metric: first those with a metric of their own, then the metrics with a counter for
-/// each reason.
+/// Declares [`Stats`] and its metrics. Counters with their own metric come first, and their doc comments are exported
+/// as the metric's help text. They are followed by the metrics that have one counter per reason.
 macro_rules! counters {
     (
         $(#[doc = $help:literal] $name:ident: $metric:literal,)*
@@ -31,7 +31,7 @@ macro_rules! counters {
         }
 
         impl Stats {
-            /// All counters, with their names as metrics.
+            /// All counters and their metric names.
             pub const COUNTERS: &[CounterInfo<Self>] = &[
                 $(CounterInfo {
                     field: stringify!($name),
@@ -167,47 +167,48 @@ counters! {
     aggregates_refused: "aggregates_refused_total",
 
     "packets_dropped_total", "Packets received and dropped, by reason." {
-        /// Packets dropped because of a wrong checksum: they were damaged, or belong to another cluster.
+        /// Packets dropped because of a checksum mismatch. They were corrupt or belong to another cluster.
         dropped_checksum: "checksum",
-        /// Packets dropped because their wire format version is unknown or because they are sealed.
+        /// Packets dropped because their wire format version is unknown, or because they are encrypted and this node
+        /// has no keys.
         dropped_version: "version",
         /// Packets dropped because their content is malformed.
         dropped_malformed: "malformed",
-        /// Packets dropped because the sender used a short name that is not known here.
+        /// Packets dropped because the sender's short name is unknown.
         dropped_unknown_sender: "unknown_sender",
         /// Packets dropped because this node had sent them itself, or because it had left the cluster.
         dropped_not_for_us: "not_for_us",
     }
     "relay_dropped_total", "Packets for or from a relay that were dropped, by reason." {
-        /// Packets not relayed or not taken from a relay: relaying is off, an end is no live member, or the packet was
-        /// malformed or relayed before.
+        /// Relay packets rejected because relaying is disabled, an endpoint is not a live member, or the packet was
+        /// malformed or had already been relayed.
         relay_refused: "refused",
-        /// Packets not relayed because their sender, or all senders together, had reached the limit.
+        /// Packets not relayed because the per-sender or total rate limit was reached.
         relay_limited: "rate_limit",
-        /// Packets dropped because too many waited for a relay, or in this node as a relay.
+        /// Packets dropped because a relay queue was full, whether this node was the sender or the relay.
         relay_queue_full: "queue_full",
     }
     "seals_refused_total", "Packets dropped because of their seal, by reason." {
-        /// Packets dropped because no line of the keyring opens them: they were damaged, or made by another key, or for
-        /// another node or an earlier generation of this one.
+        /// Packets dropped because no key in the keyring decrypts them. They were corrupt, used another key, or were
+        /// meant for another node or an earlier generation of this one.
         dropped_unopened: "unopened",
-        /// Packets dropped because they are not sealed, and the keyring does not allow that.
+        /// Unencrypted packets dropped because the keyring requires encryption.
         dropped_unsealed: "unsealed",
-        /// Sealed packets dropped because they came before, or too late.
+        /// Encrypted packets dropped because they were replayed or too old for the replay window.
         dropped_replayed: "replayed",
     }
     "statements_refused_total", "Signed statements ignored, by reason." {
-        /// Signatures that were wrong; included in `signatures_checked`.
+        /// Invalid signatures. They are included in `signatures_checked`.
         signatures_wrong: "wrong_signature",
-        /// Signatures not checked because there were too many. Their statements were ignored, and come again.
+        /// Signatures not verified because of the rate limit. The signed data was ignored, and will be received again.
         signatures_unchecked: "too_many",
-        /// Statements ignored because they are not signed by a member that may make them.
+        /// Statements about members that were ignored because the signer is not authorised to make them.
         statements_refused: "wrong_author",
     }
     "dropped_total", "Packets, messages and other data ignored, or dropped at a limit, by reason." {
-        /// Sections ignored because the sender is neither a known member nor a contact that this node asked.
+        /// Sections ignored because the sender is neither a known member nor a contact that this node is joining.
         ignored_sections: "section_of_a_stranger",
-        /// Packets dropped because a queue was full, the least urgent first.
+        /// Outgoing packets dropped because a queue was full. Those with the lowest priority are dropped first.
         dropped_intents: "answer_queue_full",
         /// Events dropped because the application polled too slowly.
         dropped_events: "event_queue_full",
@@ -215,86 +216,85 @@ counters! {
         dropped_members: "member_table_full",
         /// Key-value data received that could not be decoded.
         kv_malformed: "kv_malformed",
-        /// Key-value entries ignored because they were too large, or because the key-value store or the list of writers
-        /// was full. Entries that fit no packet of this node count as well: anti-entropy sends them in parts instead of
-        /// a push.
+        /// Key-value entries ignored because they were too large, or because the store or the writer table was full.
+        /// This includes entries that are too large to push in one packet, which anti-entropy sends in parts instead.
         kv_dropped: "kv_full",
-        /// Broadcast messages given up before they arrived, or whose large payload was never complete.
+        /// Broadcast messages that the node stopped waiting for, or whose large payload was never completed.
         broadcast_missed: "broadcast_missed",
-        /// Broadcast messages ignored because `broadcast.max_origins` other origins are remembered.
+        /// Broadcast messages ignored because `broadcast.max_origins` was reached.
         broadcast_origins_full: "broadcast_too_many_senders",
         /// Broadcast messages not pushed to a neighbour because its queue was full. The neighbour requests them later.
         broadcast_outbox_full: "broadcast_outbox_full",
-        /// Broadcast messages not sent to a member because they had left the history before their turn came.
+        /// Broadcast messages evicted from the cache before they could be sent to a member.
         broadcast_outdated: "broadcast_outdated",
-        /// Broadcast messages not sent to a member because they fit no packet of this node.
+        /// Broadcast messages not sent to a member because they exceed this node's maximum packet size.
         broadcast_unfit: "broadcast_unfit",
         /// Announcements, acknowledgements and requests dropped because a neighbour's queue was full.
         broadcast_notes_full: "broadcast_notes_full",
-        /// Ordered broadcast messages not delivered because a later one of their origin had already been delivered.
+        /// Ordered broadcast messages dropped because a later one from the same origin had already been delivered.
         broadcast_late: "broadcast_out_of_order",
-        /// Requests refused because a neighbour asked for the same message too often.
+        /// Requests rejected because a neighbour asked for the same message too often.
         broadcast_grafts_refused: "broadcast_asked_too_often",
-        /// Announcements ignored because too many announced messages are already awaited.
+        /// Announcements ignored because too many announced messages were already pending.
         broadcast_announcements_ignored: "broadcast_announced_too_much",
         /// Broadcast sections ignored because the sender is not a neighbour, or not a live member.
         broadcast_strangers: "broadcast_no_neighbour",
-        /// Large payloads not fetched at once. They wait for room, unless their manifest is invalid or they are too
-        /// large.
+        /// Large payloads not downloaded immediately. The download waits for capacity, unless the manifest is invalid
+        /// or the payload is too large.
         bulk_refused: "bulk_full",
-        /// Requests for parts that were not served: the table of partners or the partner's queue was full, or the part
-        /// fits no packet.
+        /// Requests for parts that were not served, because the peer table or the peer's queue was full, or the part
+        /// does not fit in a packet.
         bulk_unserved: "bulk_asked_too_much",
         /// Parts received that this node had not requested, or that belong to no known payload.
         bulk_unasked: "bulk_unasked",
-        /// Sections about large payloads ignored because the sender is not a partner, or not a live member.
+        /// Bulk transfer sections ignored because the sender is not a transfer peer, or not a live member.
         bulk_strangers: "bulk_no_partner",
-        /// Direct messages refused because the inbox or the list of senders was full. The sender is informed.
+        /// Direct messages rejected because the inbox or the sender table was full. The sender is notified.
         direct_refused: "direct_inbox_full",
-        /// Direct messages and acknowledgements for or from another generation, or from no known member; ignored.
+        /// Direct messages and acknowledgements ignored because they were for or from another generation, or from an
+        /// unknown member.
         direct_ignored: "direct_not_for_us",
     }
     "broadcast_ended_total", "Kept broadcast messages that are no longer passed on, by reason." {
-        /// Stored broadcast messages withdrawn because a newer one with the same key arrived, or one that takes them
-        /// back.
+        /// Cached broadcast messages that were cancelled, or replaced by a newer one with the same key.
         broadcast_displaced: "replaced",
-        /// Stored broadcast messages withdrawn because they expired.
+        /// Cached broadcast messages that expired.
         broadcast_expired: "expired",
     }
     "kv_left_to_anti_entropy_total", "Keys left to anti-entropy, by reason." {
-        /// Key-value entries and deltas put off because too many writes before them are missing. Anti-entropy repeats
+        /// Key-value entries and deltas deferred because too many earlier writes are missing. Anti-entropy resends
         /// them.
         kv_postponed: "gaps_before",
-        /// Key-value entries left to anti-entropy because too many were queued for pushing.
+        /// Key-value entries left to anti-entropy because the push queue was full.
         kv_unpushed: "push_queue_full",
-        /// Keys in parts, and requests for such parts, ignored because too many were queued or because no part fits
-        /// into a packet. Anti-entropy repeats them.
+        /// Multi-part key states, and requests for their parts, ignored because the queue was full or a part does not
+        /// fit in a packet. Anti-entropy resends them.
         kv_unfetched: "parts_queue_full",
     }
 }
 
-/// Peak sizes and limits of the tables and queues of membership and broadcast, from [`crate::Node::queues`].
+/// High-water marks and limits of the membership and broadcast queues, as returned by [`crate::Node::queues`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Queues {
-    /// Rows of the member table, this node's included. The limit is `membership.max_members`.
+    /// Rows in the member table, including this node's. The limit is `membership.max_members`.
     pub members: Fill,
-    /// Members with a change to be sent. Each is queued once.
+    /// Members with an update waiting to be gossiped. Each member is queued at most once.
     pub updates: Fill,
     /// Queued packets. At the limit the newest are dropped and counted in [`Stats::dropped_intents`].
     pub intents: Fill,
-    /// Tombstones of members that are down or have left. At the limit those that newer records superseded are dropped.
+    /// Tombstones of members that are down or have left. At the limit, those superseded by newer records are removed.
     pub graves: Fill,
-    /// The queues of broadcast.
+    /// The broadcast queues.
     pub broadcast: BroadcastQueues,
 }
 
-/// Peak sizes and limits of broadcast's queues.
+/// High-water marks and limits of the broadcast queues.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BroadcastQueues {
-    /// Messages of one class queued for one neighbour. At half of the limit the application's messages are refused. At
-    /// the limit messages of others are not pushed, which [`Stats::broadcast_outbox_full`] counts.
+    /// Messages of one class queued for one neighbour. At half the limit, the application's messages are rejected. At
+    /// the limit, other members' messages are not pushed, and are counted in [`Stats::broadcast_outbox_full`].
     pub outbox: Fill,
     /// Queued packets. At the limit the newest are dropped and counted in [`Stats::dropped_intents`].
     pub intents: Fill,
@@ -303,12 +303,13 @@ pub struct BroadcastQueues {
     /// Announced messages that have not arrived yet. At the limit further announcements are ignored and counted in
     /// [`Stats::broadcast_announcements_ignored`].
     pub announced: Fill,
-    /// Messages whose content was left out and is being requested. At the limit others are given up and reported as a
+    /// Messages whose omitted content is being fetched. At the limit, additional ones are abandoned and reported as a
     /// gap.
     pub fetched: Fill,
-    /// Bytes of ordered messages that wait for earlier ones. At the limit the oldest are delivered without waiting.
+    /// Bytes in the reorder buffer. At the limit, the oldest messages are delivered without waiting for their
+    /// predecessors.
     pub ordered_bytes: Fill,
-    /// Bytes of messages kept for members that missed them. At the limit the oldest are dropped.
+    /// Bytes in the message cache. At the limit, the oldest messages are evicted.
     pub history_bytes: Fill,
 }
 

@@ -1,23 +1,23 @@
-//! Time as given by the caller: `core` has no clock, and a state machine should not have one either.
+//! Time types. The state machines never read a clock, so the caller passes the current time to each call.
 
 use core::ops::Add;
 use core::time::Duration;
 
 use gossip_collections::TokenBucket;
 
-/// A point in time: microseconds since an epoch that the caller chooses, the same for every call on one node.
+/// A point in time, in microseconds since an epoch chosen by the caller. All calls to a node must use the same epoch.
 ///
-/// Arithmetic saturates, so no value from the network or the configuration can overflow it.
+/// Arithmetic saturates, so values from the network or the configuration cannot cause an overflow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(u64);
 
 impl Instant {
     /// The epoch.
     pub const ZERO: Self = Self(0);
-    /// A moment that never comes.
+    /// A sentinel for a deadline that never expires.
     pub const FAR_FUTURE: Self = Self(u64::MAX);
 
-    /// The latest possible time. Any later deadline never comes.
+    /// The latest valid time. Any later deadline never expires.
     pub(crate) const LAST: Self = Self(u64::MAX - 1);
 
     /// The instant `micros` microseconds after the epoch.
@@ -36,21 +36,21 @@ impl Instant {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
 
-    /// This time less a duration, or [`Self::ZERO`] if the duration is longer.
+    /// Subtracts a duration, saturating at [`Self::ZERO`].
     #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(crate) fn saturating_sub(self, duration: Duration) -> Self {
         Self(self.0.saturating_sub(micros(duration)))
     }
 }
 
-/// Returns a duration in microseconds, at most `u64::MAX`. Each division of a `u128` would cost a 32-bit device 800
-/// bytes of flash.
+/// Converts a duration to microseconds, saturating at `u64::MAX`. Use this instead of `u128` arithmetic, because each
+/// `u128` division costs 800 bytes of flash on a 32-bit target.
 #[cfg_attr(feature = "fast", inline)]
 pub(crate) fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// As [`micros`], in whole milliseconds.
+/// Like [`micros`], but in whole milliseconds.
 #[cfg_attr(feature = "fast", inline)]
 pub(crate) fn millis(duration: Duration) -> u64 {
     micros(duration) / 1000
@@ -69,12 +69,13 @@ fn earliest_of(deadlines: &[Option<Instant>]) -> Option<Instant> {
     (first < Instant::FAR_FUTURE).then_some(first)
 }
 
-/// A token bucket whose tokens are time. Each use costs the time in which its rate earns it again.
+/// A token bucket measured in time. Each operation costs the time that the configured rate takes to replenish it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Throttle(TokenBucket);
 
 impl Throttle {
-    /// The time until the bucket is full again. Its user allows a use while that is below the size of a burst.
+    /// Returns the time until the bucket is full again. Callers allow an operation while this is below their burst
+    /// size.
     pub(crate) fn debt(mut self, now: Instant) -> Duration {
         self.0.refill(now.0, 1);
         Duration::from_micros(self.0.missing())
@@ -95,12 +96,12 @@ impl Add<Duration> for Instant {
     }
 }
 
-/// The process's monotonic clock as [`Instant`]s.
+/// Adapts the system's monotonic clock to [`Instant`].
 #[cfg(feature = "std")]
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     origin: std::time::Instant,
-    /// The instant at `origin`.
+    /// The [`Instant`] that corresponds to `origin`.
     start: Instant,
 }
 
@@ -112,8 +113,8 @@ impl Clock {
         Self::starting_at(Instant::ZERO)
     }
 
-    /// Creates a clock that shows `start` now. This leaves room for earlier moments: a node that joins receives
-    /// messages that were sent before it started.
+    /// Creates a clock whose current time is `start`. This makes earlier times representable, which matters because a
+    /// joining node receives messages that were published before it started.
     pub fn starting_at(start: Instant) -> Self {
         Self { origin: std::time::Instant::now(), start }
     }

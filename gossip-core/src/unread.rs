@@ -1,54 +1,56 @@
-//! Decides how long senders wait for one reader of messages. The node's event queue and those of drivers share the rule.
+//! Backpressure accounting for one consumer (*reader*) of messages, shared by the node's event queue and the drivers.
 //!
-//! A reader is *awaited* from its first message on, for as long as it keeps reading. Its queue then takes the messages
-//! that are in flight even if it is full, and their senders slow down. Any other reader misses what does not fit.
+//! A reader is *awaited* once it has read its first message, and for as long as it keeps making progress. Publishers
+//! slow down for an awaited reader, and its queue accepts in-flight messages even when full. Any other reader loses the
+//! messages that do not fit.
 
 use core::time::Duration;
 
 use crate::time::Instant;
 
-/// A reader is stuck if it neither empties its queue nor reads [`MIN_PROGRESS`] messages in this time.
+/// A reader is considered stalled if it neither drains its queue nor reads [`MIN_PROGRESS`] messages within this time.
 const READER_TIMEOUT: Duration = Duration::from_secs(20);
 const MIN_PROGRESS: usize = 200;
-/// Approximate size of a queued message besides its payload.
+/// Approximate memory overhead per queued message, in bytes.
 const OVERHEAD: usize = 128;
 
-/// How far one reader is behind, or the slowest of several.
+/// The backlog of one reader, or the worst backlog among several.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Arrears {
-    /// Number of messages that senders should wait for.
+    /// Number of unread messages that count towards backpressure.
     pub unread: usize,
-    /// Number of messages that were dropped since the last look.
+    /// Number of messages dropped since the previous report.
     pub dropped: u64,
 }
 
 impl Arrears {
-    /// Combines the arrears of two readers.
+    /// Returns the field-wise maximum of two backlogs.
     #[must_use]
     pub fn worst(self, other: Self) -> Self {
         Self { unread: self.unread.max(other.unread), dropped: self.dropped.max(other.dropped) }
     }
 }
 
-/// The account of the messages in one reader's queue.
+/// Tracks the size of one reader's queue and the reader's progress.
 #[derive(Debug, Default)]
 pub struct Unread {
     messages: usize,
     bytes: usize,
     has_begun: bool,
 
-    /// Since when the reader's next progress is due, and the number of messages that it has read towards it.
+    /// The start of the current progress interval, and the number of messages read during it.
     waiting_since: Option<Instant>,
     read: usize,
-    /// After a loss, the length to which the queue has to shrink. So the reader gets one long gap, and not many short ones.
+    /// After an overflow, the length to which the queue must drain before it accepts messages again. This gives the
+    /// reader one long gap instead of many short ones.
     resume_at: Option<usize>,
     dropped: u64,
 }
 
 impl Unread {
-    /// Returns whether to queue a payload of `len` bytes, and counts it. `has_room` says whether the queue is below its
-    /// usual limit.
+    /// Decides whether to queue a payload of `len` bytes, and updates the counts. `has_room` indicates that the queue
+    /// is below its normal limit.
     pub fn admit(&mut self, now: Instant, len: usize, has_room: bool, max_bytes: usize) -> bool {
         let is_awaited = self.is_awaited(now);
         let fits = match self.resume_at {
@@ -67,7 +69,7 @@ impl Unread {
         fits
     }
 
-    /// Notes that the reader has taken a payload of `len` bytes.
+    /// Records that the reader has consumed a payload of `len` bytes.
     pub fn on_read(&mut self, len: usize) {
         self.messages = self.messages.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(len + OVERHEAD);
@@ -79,7 +81,7 @@ impl Unread {
         }
     }
 
-    /// Whether senders wait for this reader.
+    /// Whether this reader applies backpressure to publishers.
     pub fn is_awaited(&mut self, now: Instant) -> bool {
         let is_stuck = self.messages > 0 && now >= *self.waiting_since.get_or_insert(now) + READER_TIMEOUT;
         self.has_begun && !is_stuck
@@ -95,7 +97,7 @@ impl Unread {
         self.bytes
     }
 
-    /// Returns how far the reader is behind, not counting `tolerated` messages.
+    /// Returns the reader's backlog in excess of `tolerated` messages, and resets the drop count.
     pub fn take_arrears(&mut self, now: Instant, tolerated: usize) -> Arrears {
         let unread = if self.is_awaited(now) { self.messages.saturating_sub(tolerated) } else { 0 };
         Arrears { unread, dropped: core::mem::take(&mut self.dropped) }

@@ -1,19 +1,20 @@
-//! The set of numbers seen in an ascending series: all numbers up to a floor, and a bitmap above it.
+//! A sliding window for deduplicating sequence numbers, stored as a low-water mark and a bitmap above it.
 
 use gossip_collections::SmallVec;
 
 /// Minimum span of a window.
 pub(crate) const WINDOW: u64 = 1024;
-/// Maximum distance from a missing broadcast message to the highest one: seconds of messages at a rate that fills a link.
+/// Maximum distance between a missing broadcast message and the newest one. This covers several seconds of traffic on a
+/// saturated link.
 #[cfg(feature = "broadcast")]
 pub(crate) const MAX_SEQUENCE_GAP: u64 = 16 * WINDOW;
 
-/// The set of numbers seen, from 1 on.
+/// The set of sequence numbers seen so far. Numbers start at 1.
 #[derive(Debug)]
 pub(crate) struct Window {
-    /// Every number up to this one was seen or given up.
+    /// The low-water mark: every number up to this one has been seen or abandoned.
     floor: u64,
-    /// Length of the window. A number further ahead moves the window, and older gaps are given up.
+    /// The window size. Inserting a number beyond the window slides it forward and abandons the oldest gaps.
     pub(crate) span: u64,
     /// Bit i is set if `floor + 1 + i` was seen. The bitmap is only as long as necessary.
     bits: SmallVec<[u64; 2]>,
@@ -33,7 +34,8 @@ impl Window {
         number <= self.floor || self.is_set(number - self.floor - 1)
     }
 
-    /// Adds a number that is not contained yet. Returns how many older numbers were given up to make room for it.
+    /// Inserts a number that is not yet in the set. Returns how many missing numbers were abandoned by sliding the
+    /// window.
     pub(crate) fn insert(&mut self, number: u64) -> u64 {
         let mut given_up = 0;
         // `floor + span` is the last number of the window.
@@ -54,13 +56,13 @@ impl Window {
         given_up
     }
 
-    /// Every number up to this one was seen or given up.
+    /// Returns the low-water mark, up to which every number has been seen or abandoned.
     #[cfg_attr(not(feature = "broadcast"), allow(dead_code, reason = "broadcast alone tells of gaps"))]
     pub(crate) fn floor(&self) -> u64 {
         self.floor
     }
 
-    /// Gives up the missing numbers up to `through`, and returns how many there were.
+    /// Abandons the missing numbers up to and including `through`, and returns how many there were.
     #[cfg_attr(not(feature = "broadcast"), allow(dead_code, reason = "broadcast alone tells of gaps"))]
     pub(crate) fn give_up(&mut self, through: u64) -> u64 {
         let given_up = self.missing(self.floor.saturating_add(1), through).count() as u64;
@@ -71,14 +73,14 @@ impl Window {
         given_up
     }
 
-    /// The missing numbers from `first` to `last` that may still arrive, ascending.
+    /// Returns the missing numbers in `first..=last` that have not been abandoned, in ascending order.
     #[cfg_attr(not(feature = "broadcast"), allow(dead_code, reason = "broadcast alone asks for what it missed"))]
     pub(crate) fn missing(&self, first: u64, last: u64) -> impl Iterator<Item = u64> + '_ {
         let first = first.max(self.floor.saturating_add(1));
         (first..=last.min(first.saturating_add(self.span - 1))).filter(|number| !self.contains(*number))
     }
 
-    /// Number of bits set at the front of the window.
+    /// Returns the number of consecutive set bits at the start of the bitmap.
     fn settled(&self) -> u64 {
         let full = self.bits.iter().take_while(|word| **word == u64::MAX).count();
         let rest = self.bits.get(full).map_or(0, |word| word.trailing_ones());

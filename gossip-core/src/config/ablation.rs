@@ -1,36 +1,36 @@
-//! Switches that turn off single safeguards, so that a test can show what each is for. They only exist with the feature
-//! `ablation`, which nothing but those tests sets.
+//! Switches that disable individual safeguards, so that ablation tests can show why each is needed. They require the
+//! `ablation` feature, which only those tests enable.
 
 use super::Config;
 
-/// A safeguard against false verdicts about silent members, or against deleted keys that come back.
+/// A safeguard against false failure detection, or against the resurrection of deleted keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(not(feature = "ablation"), allow(unreachable_pub, reason = "part of the interface of those tests alone"))]
 pub enum Safeguard {
-    /// An answer from the suspect to any member ends the suspicion everywhere.
+    /// An ack from the suspect to any member cancels the suspicion on all members.
     Veto,
-    /// Several observers of a suspect must get no answer before it is declared down.
+    /// Several observers must fail to reach a suspect before it is declared down.
     Confirmations,
-    /// A member that does not hear its helpers either accuses nobody.
+    /// A member does not report a suspect if the helpers of its indirect probe do not reply either.
     Abstention,
-    /// Before a member believes another's verdict, it asks the subject itself.
+    /// A member pings a peer itself before it accepts a report that the peer is down.
     Asking,
-    /// A version that was seen but is no longer in the key-value store counts as deleted.
+    /// A version that has been seen but is no longer in the key-value store is treated as deleted.
     #[cfg(any(feature = "kv", feature = "ablation"))]
     Covering,
-    /// A deletion is forgotten when its time is over *and* all members have seen it.
+    /// A tombstone is garbage-collected only when its TTL has expired *and* all members have seen it.
     #[cfg(any(feature = "kv", feature = "ablation"))]
     Stability,
 }
 
 impl Config {
-    /// Whether the safeguard is on.
+    /// Whether the safeguard is enabled.
     #[cfg(not(feature = "ablation"))]
     pub(crate) const fn keeps(&self, _: Safeguard) -> bool {
         true
     }
 
-    /// Whether the safeguard is on.
+    /// Whether the safeguard is enabled.
     #[cfg(feature = "ablation")]
     pub(crate) fn keeps(&self, safeguard: Safeguard) -> bool {
         !self.without.contains(&safeguard)

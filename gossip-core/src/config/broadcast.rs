@@ -4,115 +4,126 @@ use core::time::Duration;
 
 use super::{ConfigError, check, check_interval};
 
-/// How broadcast messages are disseminated.
+/// The algorithm that disseminates broadcast messages. All members of a cluster should use the same mode.
 ///
-/// All modes but the first are textbook algorithms. They need no overlay, only random members, and cost more copies or
-/// more time. Messages that they miss are pulled later, unless [`BroadcastConfig::repair`] is off. A message's class
-/// has no effect in them. All members of a cluster should use the same mode.
+/// The modes other than `Tree` are textbook gossip algorithms. They use random peers instead of an overlay, at the cost
+/// of more duplicates or higher latency, and they ignore a message's class. Messages that they miss are pulled later,
+/// unless [`BroadcastConfig::repair`] is disabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 pub enum BroadcastMode {
-    /// Messages follow one tree over an overlay of neighbours, and each hop is acknowledged.
+    /// Messages are forwarded along a single spanning tree of the overlay, and each hop is acknowledged.
     #[default]
     Tree,
-    /// Each member sends a message to `fanout` random members in each round, `transmits` times in all. One round makes
-    /// this infect-and-die (Kermarrec, Massoulié, Ganesh, TPDS 2003), the default memberlist's queue.
+    /// Each member sends a message to `fanout` random members per round, `transmits` times in total. With a single
+    /// round this is infect-and-die gossip (Kermarrec, Massoulié, Ganesh, TPDS 2003). With the defaults it behaves like
+    /// memberlist's broadcast queue.
     Push,
-    /// In each round, each member asks a random one for the messages that it lacks (Demers et al., PODC 1987).
+    /// In each round, each member pulls its missing messages from a random peer (Demers et al., PODC 1987).
     Pull,
-    /// In each round, each member compares its messages with those of a random one. Both request what they lack, each
-    /// from one member at a time, so hardly any message is sent twice (Mercier, Hayez, Matos, 2017).
+    /// In each round, each member compares its messages with a random peer, and both request the ones that they are
+    /// missing. A message is requested from one peer at a time, so duplicates are rare (Mercier, Hayez, Matos, 2017).
     PushPull,
-    /// As `PushPull`, but both members at once send what the other lacks. This saves a step and costs a third more
-    /// copies (Demers et al., PODC 1987: anti-entropy).
+    /// Like `PushPull`, but each side sends the other's missing messages without waiting for a request. This saves one
+    /// step and sends a third more copies (Demers et al., PODC 1987: anti-entropy).
     EagerPushPull,
-    /// Each member sends a message to `fanout` random members in each round, until `rumour_counter` receivers already
-    /// had it (Demers et al., PODC 1987: rumour mongering, feedback, counter).
+    /// Each member sends a message to `fanout` random members per round, until `rumour_counter` receivers have reported
+    /// it as a duplicate (Demers et al., PODC 1987: rumour mongering with feedback and a counter).
     Rumour,
-    /// In each round, each member calls a random one, and both send the messages that they still spread. A member
-    /// spreads a message until most members that it met had spread it longer (Karp, Schindelhauer, Shenker, Vöcking,
-    /// FOCS 2000: the median-counter algorithm).
+    /// In each round, each member exchanges the messages that it is still gossiping with a random peer. It stops
+    /// gossiping a message once most of the peers that it meets have gossiped it for longer (Karp, Schindelhauer,
+    /// Shenker, Vöcking, FOCS 2000: the median-counter algorithm).
     MedianCounter,
 }
 
 impl BroadcastMode {
-    /// Whether members compare the messages that they hold in each round, instead of passing on new ones.
+    /// Whether members compare their cached messages in each round instead of pushing new ones.
     #[cfg(feature = "broadcast")]
     pub(crate) fn compares(self) -> bool {
         matches!(self, Self::Pull | Self::PushPull)
     }
 }
 
-/// Settings of broadcast. Messages are pushed along a tree over an overlay of neighbours, announced over the other
-/// links, and pulled if they were missed (Plumtree, Leitão et al., SRDS 2007; anti-entropy, Demers et al., PODC 1987).
+/// Broadcast settings.
+///
+/// Messages are pushed along a spanning tree of the overlay, announced over its other links, and pulled by members that
+/// missed them (Plumtree, Leitão et al., SRDS 2007; anti-entropy, Demers et al., PODC 1987).
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct BroadcastConfig {
-    /// Whether the node takes part. If not, it neither relays nor delivers messages.
+    /// Whether broadcast is enabled. If not, the node neither forwards nor delivers messages.
     pub enabled: bool,
     /// The dissemination mode. Default `tree`.
     pub mode: BroadcastMode,
-    /// Number of random members that a message is pushed to at a time: in each round with `push` and `rumour`, and with
-    /// `tree` while the node has no neighbours. 1 to 16, default 4.
+    /// Number of random members to which a message is pushed at a time. It applies to each round of `push` and
+    /// `rumour`, and to `tree` while the node has no neighbours. 1 to 16, default 4.
     pub fanout: usize,
-    /// Length of a round, in which each member acts once. Not used with `tree`. Default 100 ms.
+    /// The interval between gossip rounds. Not used in `tree` mode. Default 100 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub gossip_interval: Duration,
-    /// Number of times that a member sends a message with `push`, to all receivers together. 0, the default, means 4
-    /// times the number of digits in the member count, as in memberlist.
+    /// Total number of times that a member transmits a message in `push` mode. The default, 0, means four times the
+    /// number of digits in the member count, as in memberlist.
     pub transmits: u16,
-    /// With `rumour`, the number of receivers that already had a message before a member stops sending it. With
-    /// `median_counter`, the highest value of the counter, and the number of rounds after it. 1 to 32, default 3.
+    /// In `rumour` mode, a member stops gossiping a message once this many receivers already had it. In
+    /// `median_counter` mode, this is both the counter's maximum and the number of rounds after it is reached. 1 to 32,
+    /// default 3.
     pub rumour_counter: u8,
-    /// Whether members compare their messages on probes and pull those that they missed. If not, messages that the mode
-    /// misses stay lost, which is only useful for measurements. Default true.
+    /// Whether members compare their messages during probes and pull the ones that they missed. Without repair, missed
+    /// messages are never recovered, so disable it only for measurements. Default true.
     pub repair: bool,
-    /// Number of near members that a node chooses as neighbours: 1 to 4, default 2. Others choose the node, too, so it
-    /// has about twice as many links as it chose.
+    /// Number of low-latency neighbours that a node selects: 1 to 4, default 2. Other members also select this node, so
+    /// it has about twice as many links.
     pub near_neighbours: usize,
-    /// Number of random members that a node chooses as neighbours in addition: 1 to 4, default 1. They keep the overlay
-    /// connected and shorten the paths through it.
+    /// Number of additional neighbours that a node selects at random: 1 to 4, default 1. They keep the overlay
+    /// connected and reduce its diameter.
     pub random_neighbours: usize,
-    /// Maximum number of neighbours: 6 to 12, default 9. A member without any neighbour is accepted beyond it.
+    /// Maximum number of neighbours: 6 to 12, default 9. A member that has no neighbours is accepted even above this
+    /// limit.
     pub max_neighbours: usize,
-    /// Number of random members whose round trip is measured to find near ones: 8 to 1 024, default 64.
+    /// Number of random members whose round-trip time is measured to find nearby neighbours: 8 to 1 024, default 64.
     pub candidates: usize,
-    /// Age from which members compare whether they have a message; younger ones may still be on their way. Doubled as
-    /// often as needed where round trips are long. Default 400 ms.
+    /// The minimum age at which a message is included in anti-entropy, because newer ones may still be in flight. It is
+    /// doubled as often as necessary on high-latency networks. Default 400 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub announce_after: Duration,
-    /// How long a message is kept for members that missed it, at least 8 times the age from which members compare
-    /// messages. A member that is cut off for longer misses the message. Default 150 s.
+    /// How long messages are cached for members that missed them. The effective value is at least 8 times the minimum
+    /// age for anti-entropy. A member that is partitioned for longer misses messages. Default 150 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub history: Duration,
-    /// Maximum size of the kept messages in bytes: at least 64 KiB, default 4 MiB. At the limit the oldest are dropped.
+    /// Maximum size of the message cache in bytes: at least 64 KiB, default 4 MiB. When it is full, the oldest messages
+    /// are evicted.
     pub history_bytes: usize,
-    /// Maximum rate at which missed messages are requested, in bytes per second, averaged over a second. With a limit,
-    /// members that join late or were cut off take longer and burden the others less. 0, the default, means no limit.
+    /// Rate limit for requesting missed messages, in bytes per second averaged over one second. With a limit, members
+    /// that join late or were partitioned catch up more slowly, but put less load on the others. The default, 0, means
+    /// no limit.
     pub catch_up_bytes_per_second: u64,
-    /// Maximum size of the payloads held that do not fit in a datagram, incomplete ones included: at least 64 KiB,
-    /// default 64 MiB. A single payload may take half of it. At the limit payloads that nobody requested lately are
-    /// dropped. If there are none, payloads of others are fetched later. The node's own are refused then, and also once
-    /// they take seven eighths. One payload of another member is always fetched, even if it exceeds the limit.
+    /// Maximum total size of the cached large payloads (those that do not fit in a datagram), including incomplete
+    /// ones: at least 64 KiB, default 64 MiB. A single payload may use up to half of it.
+    ///
+    /// At the limit, payloads that have not been requested recently are evicted. If there are none, downloads are
+    /// deferred and the node's own large payloads are rejected. Its own are also rejected once they use seven eighths
+    /// of the limit. One download can always proceed, even if it exceeds the limit.
     pub bulk_bytes: usize,
-    /// Bytes of messages queued for one neighbour above which the application's messages are refused as busy: at least
-    /// 16 KiB, default 1 MiB, and never more than half of `history_bytes`. Messages of others are still passed on.
+    /// Backpressure threshold: the application's messages are rejected as busy while more than this many bytes are
+    /// queued for any one neighbour. Messages from other members are still forwarded. At least 16 KiB, default 1 MiB,
+    /// and capped at half of `history_bytes`.
     pub max_unsent_bytes: usize,
-    /// How long an ordered message waits for those before it. Default 5 s.
+    /// How long an ordered message waits for its predecessors. Default 5 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub ordered_wait: Duration,
-    /// Maximum size of the ordered messages that wait, in bytes: at least 16 KiB, default 1 MiB. At the limit the
-    /// oldest are delivered without waiting.
+    /// Maximum size of the reorder buffer in bytes: at least 16 KiB, default 1 MiB. When it is full, the oldest
+    /// messages are delivered without waiting for their predecessors.
     pub ordered_bytes: usize,
-    /// Maximum number of origins whose sequence numbers are remembered: at least 16, default 16 384. At the limit an
-    /// origin without messages in the history is forgotten. If there is none, messages of new origins are ignored and
-    /// counted, except for those of members, which always have room.
+    /// Maximum number of origins (publishers) whose sequence numbers are tracked: at least 16, default 16 384. At the
+    /// limit, an origin with no cached messages is evicted. If there is none, messages from new origins are dropped and
+    /// counted, unless the origin is a cluster member.
     pub max_origins: usize,
-    /// Maximum number of topics a node may subscribe to: 1 to 60, default 60. If the node and the members behind it
-    /// want more than 64 topics in total, internal ones included, neighbours stop filtering and send everything.
+    /// Maximum number of topics that a node can subscribe to: 1 to 60, default 60. If the node and the members
+    /// downstream of it subscribe to more than 64 topics in total, including internal ones, its neighbours stop
+    /// filtering and send it everything.
     pub max_topics: usize,
-    /// Topics that the node subscribes to from the start, at most `max_topics`. None, the default, means all topics.
-    /// See [`crate::broadcast::BroadcastsMut::subscribe`].
+    /// The initial subscriptions, at most `max_topics`. The default, an empty list, subscribes to all topics. See
+    /// [`crate::broadcast::BroadcastsMut::subscribe`].
     pub topics: Vec<String>,
 }
 

@@ -2,28 +2,30 @@ use core::time::Duration;
 
 use super::{ConfigError, check, check_interval};
 
-/// Settings of messages to a single member. They are repeated until they are acknowledged, and delivered at most once.
+/// Settings for direct (point-to-point) messages, which are retransmitted until acknowledged and delivered at most
+/// once.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct DirectConfig {
-    /// Whether the node takes part. If not, it neither sends nor acknowledges direct messages.
+    /// Whether direct messages are enabled. If not, the node neither sends nor acknowledges them.
     pub enabled: bool,
-    /// How long a message is tried before the node gives up. The time begins anew whenever a message ahead of it
-    /// arrives. A frame on a slow link gets up to twice as long. Default 5 s.
+    /// Delivery timeout for a message. The timer resets whenever an earlier message is delivered, and a frame on a slow
+    /// link gets up to twice as long. Default 5 s.
     ///
-    /// A datagram is repeated after the measured round trip, but at least half of `membership.probe_timeout`. Each
-    /// further wait doubles, up to `membership.probe_interval`. A frame is repeated only if it is known to be lost.
+    /// A datagram is first retransmitted after the measured round-trip time, but no sooner than half of
+    /// `membership.probe_timeout`. The delay then doubles each time, up to `membership.probe_interval`. A frame is
+    /// retransmitted only if it is known to be lost.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub timeout: Duration,
-    /// Maximum number of messages in flight to all members: 1 to 65 536, default 1 024. Further ones are refused.
+    /// Maximum number of messages in flight in total: 1 to 65 536, default 1 024. Additional messages are rejected.
     pub max_pending: usize,
-    /// Maximum number of messages in flight to one member: 1 to 512, default 256. Further ones are refused.
+    /// Maximum number of messages in flight to one member: 1 to 512, default 256. Additional messages are rejected.
     pub max_pending_per_peer: usize,
-    /// Maximum length of a message in bytes, default 65 536; longer ones are refused. A message must also fit in one
-    /// datagram, or in one frame if both ends have a stream lane.
+    /// Maximum message size in bytes, default 65 536. Larger messages are rejected. A message must also fit in one
+    /// datagram, or in one frame if both members have a stream lane.
     pub max_payload: usize,
-    /// Maximum number of senders remembered to detect duplicates: at least 16, default 16 384. At the limit a sender
-    /// that was silent for twice `timeout` is forgotten. If there is none, new senders are refused.
+    /// Maximum number of senders tracked for deduplication: at least 16, default 16 384. At the limit, a sender that
+    /// has been idle for twice `timeout` is evicted. If there is none, messages from new senders are rejected.
     pub max_senders: usize,
 }
 

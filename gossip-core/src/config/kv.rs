@@ -4,49 +4,56 @@ use core::time::Duration;
 
 use super::{ConfigError, check, check_interval};
 
-/// Settings of the replicated key-value map. Writes are pushed at once; anti-entropy repairs losses.
+/// Settings for the replicated key-value store. Writes are pushed immediately, and anti-entropy repairs any losses.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct KvConfig {
-    /// Whether the node takes part. If not, it neither holds nor relays entries.
+    /// Whether the key-value store is enabled. If not, the node neither stores nor forwards entries.
     pub enabled: bool,
-    /// Number of random members that a new entry is pushed to when it is first received: 1 to 16, default 3. Only used
-    /// if broadcast is off or its mode is not `tree`; otherwise writes travel as broadcast messages.
+    /// Number of random members to which a new entry is pushed on first receipt: 1 to 16, default 3. It applies only if
+    /// broadcast is disabled or not in `tree` mode. Otherwise writes are sent as broadcast messages.
     pub fanout: usize,
-    /// Interval at which frequent writes are pushed together. Rare ones are broadcast at once. Default 10 ms.
+    /// The batching interval for frequent writes. Infrequent writes are broadcast immediately. Default 10 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub push_interval: Duration,
-    /// Minimum time between two anti-entropy requests, unless the second continues the first. Default 300 ms.
+    /// Minimum interval between anti-entropy requests, except for those that continue a transfer. Default 300 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub sync_interval: Duration,
-    /// Maximum lead of another member's clock over this node's. A clock further ahead is reported and not followed.
-    /// Clocks only decide which of several values written at the same time is shown. 0 to a day, default 500 ms.
+    /// How far another member's clock may be ahead of this node's. A clock that is further ahead is reported, and does
+    /// not advance the local hybrid logical clock. Clocks only determine which of several concurrent values is
+    /// returned. 0 to one day, default 500 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub max_clock_drift: Duration,
-    /// Minimum time that a deletion is remembered while there is room, default 24 h. It is kept until all members have
-    /// seen it. A deleted key never comes back, but a member that missed a forgotten deletion takes more bytes to update.
+    /// Minimum retention time for tombstones while the store has capacity, default 24 h. A tombstone is also kept until
+    /// all members have seen it. Deleted keys are never resurrected, but synchronising a member that missed a
+    /// garbage-collected tombstone takes more bandwidth.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub tombstone_ttl: Duration,
-    /// Maximum length of a value in bytes, and about that of a key with another kind of value: 64 to 1 048 576, default
-    /// 65 536. Values that do not fit in a datagram are sent in parts.
+    /// Maximum size of a value in bytes: 64 to 1 048 576, default 65 536. For other CRDT types it is an approximate
+    /// limit on the key's state. Values that do not fit in a datagram are sent in parts.
     pub max_value: usize,
-    /// Prefixes of the shared keys that an empty node requests first: none by default, at most 16 of 64 bytes each.
+    /// Prefixes of the shared keys that an empty node downloads first: at most 16 of up to 64 bytes each, none by
+    /// default.
     pub priority: Vec<String>,
-    /// Maximum number of entries of all members, without tombstones: at least 16, default 1 048 576. At the limit
-    /// local writes of new keys are refused with `Full`. Entries of others are ignored, counted, and requested again
-    /// once there is room. A snapshot is restored in any case. Comparing maps takes four more bytes for each entry,
-    /// between 1 KiB and 32 KiB in total.
+    /// Maximum number of entries from all members, excluding tombstones: at least 16, default 1 048 576.
+    ///
+    /// At the limit, local writes to new keys fail with `Full`. Remote entries are dropped and counted, and are
+    /// requested again once there is capacity. Restoring a snapshot ignores the limit. Set reconciliation uses another
+    /// four bytes per entry, between 1 KiB and 32 KiB in total.
     pub max_entries: usize,
-    /// Maximum number of writers remembered, in addition to one for each of `membership.max_members`: at least 16,
-    /// default 65 536. Each generation of a member is a writer of its own and takes about 100 bytes. At the limit a
-    /// member that has not written in its generation is refused with `TooManyWriters`. Writers that are gone are
-    /// retired once no key holds their values. The counters of a key have 32 times as many bytes for those.
+    /// Maximum number of writers tracked, in addition to `membership.max_members`: at least 16, default 65 536. Each
+    /// generation of a member is a separate writer and uses about 100 bytes.
+    ///
+    /// At the limit, the first write of a new generation fails with `TooManyWriters`. A departed writer is retired once
+    /// no key holds its values. Each counter key may use 32 times this number of bytes for the contributions of retired
+    /// writers.
     pub max_writers: usize,
-    /// Maximum number of local writes that await acknowledgements: 1 to 65 536, default 256. Further ones are refused
-    /// with `TooManyAwaited`. Each takes 24 bytes for each live member.
+    /// Maximum number of local writes that can wait for acknowledgements: 1 to 65 536, default 256. Additional ones
+    /// fail with `TooManyAwaited`. Each uses 24 bytes per live member.
     pub max_awaited: usize,
-    /// Maximum number of live members whose numbers all members get at once, so that [aggregates](crate::aggregate) are
-    /// exact: default 1000, 0 for never. Larger clusters average changed numbers, which takes a minute or two.
+    /// The largest cluster, in live members, in which every contribution is replicated immediately, so that
+    /// [aggregates](crate::aggregate) are exact. Default 1000, and 0 disables exact aggregates. Larger clusters use
+    /// gossip averaging for changed values, which takes a minute or two to converge.
     pub exact_aggregates: usize,
 }
 

@@ -6,78 +6,89 @@ use super::{ConfigError, check, check_interval};
 /// Maximum length of a zone's name in bytes.
 const MAX_ZONE: usize = 32;
 
-/// Settings of membership and failure detection: SWIM's probes (Das, Gupta, Motivala, DSN 2002), verdicts by quorum,
-/// and anti-entropy of the member table.
+/// Settings for membership and failure detection: SWIM probes (Das, Gupta, Motivala, DSN 2002), quorum-based failure
+/// declarations, and anti-entropy for the member table.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct MembershipConfig {
-    /// SWIM's protocol period, in which one member is pinged. Default 1 s (SWIM §5).
+    /// SWIM's protocol period. The node pings one member per period. Default 1 s (SWIM §5).
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub probe_interval: Duration,
-    /// How long to wait for the answer to a ping before any round trip is measured. Afterwards the wait follows the
-    /// round trips (RFC 6298): at least a quarter of this value, and up to some minutes on slow paths. At most half of
-    /// `probe_interval`, default 400 ms.
+    /// The initial ack timeout, used until a round-trip time has been measured. After that the timeout adapts as in RFC
+    /// 6298, from a quarter of this value up to several minutes on slow paths. At most half of `probe_interval`,
+    /// default 400 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub probe_timeout: Duration,
-    /// Number of members asked to probe one that did not answer, SWIM's k: 0 to 16, default 3 (SWIM §3.1).
+    /// Number of members asked to probe an unresponsive member indirectly: 0 to 16, default 3 (`k` in SWIM §3.1).
     pub indirect_probes: usize,
-    /// When a silent member is declared down.
+    /// The conditions for declaring an unresponsive member down.
     pub suspicion: SuspicionConfig,
-    /// Interval at which queued updates are sent. Default 100 ms.
+    /// The interval at which queued membership updates are gossiped. Default 100 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub gossip_interval: Duration,
-    /// Number of random members that updates are sent to in each `gossip_interval`: 1 to 16, default 2. With N live
-    /// members, a failure or a departure is sent log2 N + 3 times. Other updates are sent once in full and then 7 to 10
-    /// times as a short notice, or less often if other members send them, too.
+    /// Number of random members that receive updates in each `gossip_interval`: 1 to 16, default 2.
+    ///
+    /// With N live members, a failure or departure is transmitted log2 N + 3 times. Other updates are sent once in full
+    /// and then 7 to 10 times as a short notice, or fewer times if other members are also gossiping them.
     pub fanout: usize,
-    /// Minimum time between two table digests of a node. Default 400 ms. Values above eight times `probe_interval`
-    /// count as that, or members would miss each other for too long.
+    /// Minimum interval between a node's anti-entropy digests of the member table. Default 400 ms. It is capped at
+    /// eight times `probe_interval`, so that members do not remain unaware of each other for too long.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub sync_interval: Duration,
-    /// Interval at which the node contacts one member that is declared down, and, if no other member is live, one
-    /// contact given at join. It is never shorter than the time an answer takes. Default 4 s.
+    /// The interval at which the node tries to reach one member that is down and, if it has no live peers, one of its
+    /// contacts (seed nodes). The effective interval is never shorter than the response timeout. Default 4 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub reconnect_interval: Duration,
-    /// Interval at which a join request is repeated to each contact. It doubles twice if none answers. Default 300 ms.
+    /// The retry interval for join requests to each contact. If no contact responds, it backs off to four times this
+    /// value. Default 300 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub join_retry: Duration,
-    /// Time without an answer after which a join is reported as failed. The contact is remembered, and tried again
-    /// for as long as it is no member. Default 10 s.
+    /// How long to wait for a response before a join is reported as failed. The node keeps retrying the contact in the
+    /// background until it becomes a member. Default 10 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub join_timeout: Duration,
-    /// Maximum duration of a graceful leave: half of it to make sure that another member holds this node's writes, half
-    /// to say goodbye. Default 3 s.
+    /// Maximum duration of a graceful leave. Half of it is for handing off this node's writes to another member, and
+    /// half for announcing the departure. Default 3 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub leave_timeout: Duration,
-    /// How long members that are down or gone stay in the table, so that old updates cannot revive them. Default 24 h.
+    /// How long members that are down or have left stay in the table, so that stale updates cannot revive them. Default
+    /// 24 h.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub forget_after: Duration,
-    /// Maximum number of members in the table, including this node and those that are down or have left: 2 to
-    /// 1 048 576, default 16 384. At the limit the member that has been down or gone for longest is removed. If there
-    /// is none, unknown members are ignored and counted. The limit also holds for queued updates.
+    /// Maximum size of the member table, including this node and members that are down or have left: 2 to 1 048 576,
+    /// default 16 384. At the limit, the member that failed or left longest ago is evicted. If there is none, new
+    /// members are ignored and counted. The limit also applies to the update queue.
     pub max_members: usize,
-    /// Maximum length of a member's metadata in bytes: at most 512, the default.
+    /// Maximum size of a member's metadata in bytes. The default, 512, is also the highest allowed value.
     pub max_metadata: usize,
-    /// The zone that this node is in, such as a data centre or rack: at most 32 bytes, empty (the default) for none.
-    /// Members with a zone send three quarters of their gossip within it and one quarter to other zones.
+    /// This node's zone, such as a data centre or rack: at most 32 bytes, or empty (the default) for none. A member
+    /// with a zone sends three quarters of its gossip within the zone, and one quarter to other zones.
     pub zone: String,
 }
 
-/// When a silent member is declared down: enough of its observers must have had no answer for long enough. Observers
-/// are chosen by rendezvous hashing, so all members agree on them.
+/// The conditions for declaring a member down: enough of its observers must fail to reach it for long enough. Observers
+/// are selected by rendezvous hashing, so all members agree on them.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct SuspicionConfig {
-    /// How long a member may be silent, counted from the first ping that it did not answer. Default 2.5 s. It doubles
-    /// after a refutation and again after a second one; each refutation is forgotten after ten minutes. Where answers
-    /// take longer than `probe_timeout`, the difference is added, so failures are detected later there. If more than
-    /// half of all pings stay unanswered, the time grows up to threefold. The number of pings that must go unanswered
-    /// grows with the square of the loss. A time below 2.5 s grows up to that while any answers wait in queues.
+    /// The suspicion timeout: how long a member may be unresponsive, measured from the first unacknowledged ping.
+    /// Default 2.5 s.
+    ///
+    /// The effective timeout adapts to the member and the network:
+    ///
+    /// - It doubles each time that the member refutes a suspicion, at most twice. Each refutation expires after ten
+    ///   minutes.
+    /// - If acks take longer than `probe_timeout`, the difference is added, so failures are detected later on slow
+    ///   paths.
+    /// - If more than half of all pings are lost, it grows up to threefold. The number of pings that must fail also
+    ///   grows with the square of the loss rate.
+    /// - A value below 2.5 s grows up to 2.5 s while responses are delayed by queueing.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub patience: Duration,
-    /// Number of observers of each member: 1 to 8, default 5. They expect its pings, and confirm its silence.
+    /// Number of observers per member: 1 to 8, default 5. They monitor its heartbeats and confirm its failure.
     pub observers: usize,
-    /// Number of observers that must confirm the silence: at most `observers`, default 3, or all if fewer are alive.
+    /// Number of observers that must confirm a failure: at most `observers`, default 3. If fewer are alive, all must
+    /// confirm.
     pub confirmations: usize,
 }
 
@@ -110,7 +121,7 @@ impl Default for SuspicionConfig {
 }
 
 impl MembershipConfig {
-    /// The minimum time between two table digests, with its upper limit applied.
+    /// Returns `sync_interval`, capped at eight probe intervals.
     pub(crate) fn sync_pause(&self) -> Duration {
         self.sync_interval.min(self.probe_interval * 8)
     }

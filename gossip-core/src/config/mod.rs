@@ -1,4 +1,4 @@
-//! Settings of a node, each with its unit, range and default, and with what happens at each limit.
+//! Node configuration. Each setting documents its unit, range and default, and what happens when a limit is reached.
 
 mod ablation;
 mod broadcast;
@@ -32,29 +32,31 @@ pub use serde_duration::{parse_duration, parse_micros};
 /// Maximum length of the cluster label in bytes.
 pub const MAX_CLUSTER_LABEL: usize = 64;
 
-/// The configuration of a node. Start from a preset and change what you need; [`crate::Node::new`] refuses invalid
+/// The configuration of a node. Start from a preset and change what you need. [`crate::Node::new`] rejects invalid
 /// values.
 ///
-/// All members of a cluster must have the same label. Everything else may differ between members, though timings of one
-/// order of magnitude work best together.
+/// All members of a cluster must use the same label. Other settings may differ between members, but timeouts and
+/// intervals should be of the same order of magnitude.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct Config {
-    /// The cluster's label, at most 64 bytes. It is part of every packet's checksum, so packets of other clusters are
-    /// dropped and counted. The label prevents mix-ups; it is not a secret.
+    /// The cluster label, at most 64 bytes. It is included in every packet's checksum, so packets from other clusters
+    /// are dropped and counted. The label prevents accidental cross-talk, and is not a secret.
     pub cluster: String,
-    /// Maximum sending rate in bytes per second over both lanes, averaged over a second; `0` means no limit. Probes,
-    /// their answers and suspicions go first, and go alone while less than half a second's worth is left. They are
-    /// followed by membership updates, table digests, and then the other protocols. Full queues drop the least urgent
-    /// packets first. [`crate::Stats::pauses`] and [`crate::Stats::dropped_intents`] count both.
-    pub max_bytes_per_second: u64,
-    /// Maximum number of events of each kind queued for [`crate::Node::poll_event`], at least 16. The kinds are changes of
-    /// members, changes of keys, broadcast messages, direct messages, outcomes of messages, and all others. At the limit
-    /// new events of that kind are dropped, and [`crate::Event::Lagged`] reports their number.
+    /// Rate limit for outgoing traffic on both lanes, in bytes per second averaged over one second. `0` means no limit.
     ///
-    /// An application that empties the queue at least every two seconds gets whole bursts. Broadcast messages also slow
-    /// their senders, while it keeps reading them. In both cases a kind may exceed the limit, up to 16 times
-    /// `broadcast.history_bytes`.
+    /// Probes, acks and suspicions have the highest priority, and only they are sent while less than half a second's
+    /// allowance remains. Next come membership updates, table digests, and then the other protocols. A full queue drops
+    /// its lowest-priority packets first. [`crate::Stats::pauses`] counts the delays, and
+    /// [`crate::Stats::dropped_intents`] the drops.
+    pub max_bytes_per_second: u64,
+    /// Maximum number of events of each kind queued for [`crate::Node::poll_event`], at least 16. The kinds are member
+    /// changes, key changes, broadcast messages, direct messages, message outcomes, and everything else. At the limit,
+    /// new events of that kind are dropped, and [`crate::Event::Lagged`] reports how many.
+    ///
+    /// An application that drains the queue at least every two seconds receives bursts without loss. Publishers of
+    /// broadcast messages are also subject to backpressure while the application keeps reading. In both cases a kind
+    /// may exceed the limit, up to 16 times `broadcast.history_bytes`.
     pub max_events: usize,
     /// Packet sizes.
     pub transport: TransportConfig,
@@ -62,9 +64,9 @@ pub struct Config {
     pub membership: MembershipConfig,
     /// Broadcast messages.
     pub broadcast: BroadcastConfig,
-    /// Messages to a single member.
+    /// Direct (point-to-point) messages.
     pub direct: DirectConfig,
-    /// The replicated key-value map.
+    /// The replicated key-value store.
     pub kv: KvConfig,
     /// Safeguards disabled by the ablation tests.
     #[cfg(feature = "ablation")]
@@ -77,21 +79,23 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct TransportConfig {
-    /// Maximum length of a datagram in bytes: 508 to 65 507, default 1 200, which every IPv6 path carries (RFC 8200 §5,
-    /// and QUIC's choice in RFC 9000 §14). Every member must be able to receive the datagrams of all others. Values of
-    /// the key-value store that do not fit are sent in parts.
+    /// Maximum datagram size in bytes: 508 to 65 507. The default, 1 200, fits every IPv6 path (RFC 8200 §5) and is
+    /// also what QUIC uses (RFC 9000 §14). Every member must be able to receive the largest datagram that any other
+    /// member sends. Key-value entries that do not fit are sent in parts.
     pub datagram_mtu: usize,
-    /// Maximum length of a frame on the stream lane in bytes: 4 096 to 1 048 576, usually [`TransportConfig::FRAME`].
-    /// `None`, the default, means that there is no stream lane; files have 0 for it. Set it only if both lanes are
-    /// polled: large packets to members with a stream lane wait for it. A low `max_bytes_per_second` shortens frames.
+    /// Maximum frame size on the stream lane in bytes: 4 096 to 1 048 576, usually [`TransportConfig::FRAME`]. The
+    /// default, `None`, disables the stream lane, and is written as 0 in configuration files.
+    ///
+    /// Set this only if the driver polls both lanes, because large packets to members with a stream lane are queued for
+    /// that lane. A low `max_bytes_per_second` reduces the frame size.
     #[cfg_attr(feature = "serde", serde(with = "serde_or_zero"))]
     pub stream: Option<usize>,
 }
 
 impl TransportConfig {
-    /// The usual maximum length of a frame: 64 KiB.
+    /// The recommended maximum frame size, 64 KiB.
     pub const FRAME: usize = 64 << 10;
-    /// The highest value that `stream` may have.
+    /// The highest allowed value of `stream`.
     pub const MAX_FRAME: usize = 1 << 20;
 }
 
@@ -103,10 +107,10 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Preset for members on one machine: round trips well below a millisecond, hardly any loss.
+    /// Preset for members on one machine, with sub-millisecond round trips and almost no packet loss.
     ///
-    /// Use [`Config::lan`] for uplinks below 2 Mbit/s. A sudden load can fill them for longer than this preset waits, so
-    /// a live member may be declared down for a moment.
+    /// Use [`Config::lan`] for uplinks below 2 Mbit/s. A burst of traffic can saturate them for longer than this
+    /// preset's timeouts, so a live member may briefly be declared down.
     pub fn local() -> Self {
         Self {
             membership: MembershipConfig {
@@ -151,8 +155,8 @@ impl Config {
         }
     }
 
-    /// Preset for members across the Internet: round trips up to half a second, bursts of loss. As in memberlist's WAN
-    /// preset, probing is slower and suspicion lasts longer.
+    /// Preset for members that communicate over the Internet, with round trips up to half a second and bursty loss.
+    /// Like memberlist's WAN preset, it probes less often and has a longer suspicion timeout.
     pub fn wan() -> Self {
         Self {
             max_bytes_per_second: 1_000_000,
@@ -193,8 +197,8 @@ impl Config {
         }
     }
 
-    /// Maximum length of a packet on a lane. With a low `max_bytes_per_second`, a frame takes at most a quarter of a
-    /// second, so that it does not hold up the probes behind it.
+    /// Returns the maximum packet size on a lane. With a low `max_bytes_per_second`, frames are limited to a quarter of
+    /// a second's allowance, so that they do not block probes.
     pub(crate) fn longest(&self, lane: Lane) -> usize {
         let datagram = self.transport.datagram_mtu;
         match (lane, self.transport.stream) {
@@ -207,7 +211,7 @@ impl Config {
         }
     }
 
-    /// Checks whether a node can run with this configuration, as [`crate::Node::new`] does.
+    /// Validates the configuration with the same checks as [`crate::Node::new`].
     #[cfg_attr(not(feature = "fast"), inline(never))]
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.cluster.len() > MAX_CLUSTER_LABEL {
@@ -236,12 +240,12 @@ impl Config {
     }
 }
 
-/// An invalid field of [`Config`].
+/// The error for an invalid [`Config`] field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConfigError {
     /// The field's path, such as `membership.probe_interval`.
     pub field: &'static str,
-    /// The requirement that it does not meet, in words that follow "must".
+    /// The violated requirement, phrased to follow the word "must".
     pub must: &'static str,
 }
 

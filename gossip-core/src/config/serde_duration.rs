@@ -1,4 +1,4 @@
-//! Durations as text: whole numbers with units, such as `"400ms"`, `"1h30m"` or `"7d"`.
+//! Serialises durations as integers with units, such as `"400ms"`, `"1h30m"` or `"7d"`.
 
 use alloc::format;
 use alloc::string::String;
@@ -8,7 +8,7 @@ use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer, Serializer};
 
 const UNITS: [(&str, u64); 5] = [("us", 1), ("ms", 1_000), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000)];
-/// This unit is read and never written, because released versions do not know it.
+/// Days are parsed but never written, because versions up to 0.1.3 cannot parse them.
 const DAY: (&str, u64) = ("d", 86_400_000_000);
 
 pub(super) fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
@@ -28,13 +28,13 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     })
 }
 
-/// Parses a duration as in configuration files and on the command line: a whole number and `us`, `ms`, `s`, `m`, `h` or
-/// `d`. Several of them with falling units add up, as in `1h30m`. `0` needs no unit.
+/// Parses a duration in the format of configuration files and the command line: an integer followed by `us`, `ms`, `s`,
+/// `m`, `h` or `d`. Components can be combined in descending order, as in `1h30m`. `0` needs no unit.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     parse_micros(text)?.try_into().ok().map(Duration::from_micros)
 }
 
-/// The same in microseconds, for callers that allow longer times.
+/// Like [`parse_duration`], but returns microseconds, for callers that accept longer durations.
 #[doc(hidden)]
 pub fn parse_micros(text: &str) -> Option<u128> {
     if text == "0" {

@@ -1,4 +1,4 @@
-//! An optional size, written as 0 if there is none, so that every field has a value in a file.
+//! Serialises an optional size with 0 for `None`, so that every field has a value in a configuration file.
 
 use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
 

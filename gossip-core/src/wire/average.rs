@@ -1,4 +1,4 @@
-//! Averages that members find by exchanging estimates in pairs.
+//! Sections for gossip averaging, in which pairs of members exchange estimates of a cluster-wide aggregate.
 
 use alloc::vec::Vec;
 
@@ -8,25 +8,26 @@ pub use crate::aggregate::average::{Extremes, Sums};
 use crate::aggregate::average::{MAX_BUCKETS, MAX_HASHES, MAX_TOP};
 use crate::aggregate::{MAX_NAME, MAX_NUMBER};
 
-/// Highest share of members that an estimate can have in one bucket, and the lowest one times -1. Estimates go below 0 and
-/// above 1 while an answer is in flight.
+/// Maximum absolute value of an estimate's weight, in total or in one histogram bucket. Weights can temporarily leave
+/// the range 0 to 1 while a response is in flight.
 const MAX_SHARE: f64 = 4.0;
-/// Maximum number of times that buckets are merged. After that, all positive numbers share one.
+/// Maximum number of times that histogram buckets are merged. At this limit, all positive values share one bucket.
 const MAX_MERGES: u8 = 15;
 
-/// An estimate, or the total that one member gave to another one.
+/// An estimate (in a request), or the cumulative amount that the sender has transferred to the receiver (in a
+/// response).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Average<'a> {
-    /// The period to which the exchange belongs.
+    /// The averaging period that this exchange belongs to.
     pub period: u64,
     /// Name of the aggregate.
     pub name: &'a str,
-    /// In an estimate: the number of changes that the sender has taken from the receiver. In an answer: the number of
-    /// changes that the total consists of.
+    /// In a request, the number of transfers that the sender has applied from the receiver. In a response, the number
+    /// of transfers included in the cumulative amount.
     pub version: u32,
-    /// Extrema of the numbers counted so far.
+    /// The highest and lowest values seen so far.
     pub extremes: Extremes,
-    /// The estimate, or the total.
+    /// The estimate or the cumulative amount.
     pub sums: Sums,
 }
 
@@ -55,7 +56,7 @@ impl<'a> Average<'a> {
     }
 }
 
-/// Reads a number that is not infinite, and not too large.
+/// Reads a float, and rejects it unless it is between `-max` and `max`.
 fn number(reader: &mut Reader<'_>, max: f64) -> Result<f64, DecodeError> {
     let number = f64::from_bits(reader.u64()?);
     if (-max..=max).contains(&number) { Ok(number) } else { Err(DecodeError::OutOfRange) }
@@ -65,9 +66,9 @@ fn count(reader: &mut Reader<'_>, max: usize) -> Result<usize, DecodeError> {
     Some(usize::from(reader.u8()?)).filter(|count| *count <= max).ok_or(DecodeError::OutOfRange)
 }
 
-/// Whether the key-value store lacks a number (1), the age of the oldest number in Unix milliseconds (varint), the
-/// number of highest numbers (1), each with the id of its member, the lowest number unless there is none, and the
-/// hashes.
+/// Encoding: whether any value is missing from the key-value store (1 byte), the age of the oldest value as a Unix time
+/// in milliseconds (varint), the number of top values (1 byte), each top value with its member's id, the lowest value
+/// (omitted if there are no values), and the hashes.
 impl Item<'_> for Extremes {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (is_new, since) = (reader.flag()?, reader.varint()?);
@@ -101,8 +102,8 @@ impl Item<'_> for Extremes {
     }
 }
 
-/// Count, sum and sum of squares (8 each), the number of merges and of buckets (1 each), and the buckets: number (2, two's
-/// complement, ascending) and count (4).
+/// Encoding: count, sum and sum of squares (8 bytes each), the number of merges and of buckets (1 byte each), and then
+/// each bucket's index (2 bytes, two's complement, ascending) and count (4 bytes).
 impl Item<'_> for Sums {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let share = number(reader, MAX_SHARE)?;

@@ -1,4 +1,4 @@
-//! Sections of broadcast.
+//! Packet sections of the broadcast protocol.
 
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 pub use super::interests::{Interests, MAX_INTERESTS, TopicHash};
@@ -9,7 +9,7 @@ pub use super::receipt::{MAX_RECEIPT, Receipt};
 use super::{Writer, tag};
 use crate::identity::Identity;
 
-/// A section of broadcast.
+/// A decoded broadcast section.
 #[derive(Clone, Copy, Debug)]
 pub enum Section<'a> {
     /// See [`tag::MESSAGES`].
@@ -120,14 +120,14 @@ impl<'a> Section<'a> {
     }
 }
 
-/// A short name of a message, unique enough among those of the last minutes: [`ShortId::of`]. Two messages may share
-/// one. If one of them is missed for that reason, it is pulled by its full name.
+/// A 32-bit hash that identifies a recent message; see [`ShortId::of`]. If a collision causes a member to miss a
+/// message, it later pulls the message by its full id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShortId(pub u32);
 
 impl ShortId {
-    /// Computes the short id of a message: the origin's short name in the upper half, XOR the sequence number, mixed by
-    /// the finalizer of MurmurHash3. The lower half of the result is used.
+    /// Computes a message's short id. The origin's short name is shifted into the upper 32 bits, XORed with the
+    /// sequence number and mixed with the MurmurHash3 finalizer. The id is the lower 32 bits of the result.
     pub fn of(origin: u32, sequence: u64) -> Self {
         let mut mixed = u64::from(origin) << 32 ^ sequence;
         mixed = (mixed ^ mixed >> 33).wrapping_mul(0xff51_afd7_ed55_8ccd);
@@ -146,15 +146,16 @@ impl Item<'_> for ShortId {
     }
 }
 
-/// How far a rumour has spread in its sender's view (Karp et al., FOCS 2000): the message (4 bytes), the counter (1
-/// byte, from 1; 0 in the last rounds for which the sender spreads it), its age in rounds (1 byte, 255 if it is older).
+/// The sender's state for one message in the median-counter algorithm (Karp et al., FOCS 2000).
+///
+/// Encoding: short id (4 bytes), counter (1 byte), age (1 byte).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rumour {
-    /// The message.
+    /// The message's short id.
     pub message: ShortId,
-    /// The counter; 0 in the last rounds.
+    /// The counter, which starts at 1. It is 0 during the final rounds in which the sender gossips the message.
     pub counter: u8,
-    /// The age in rounds.
+    /// The message's age in rounds, saturating at 255.
     pub age: u8,
 }
 
@@ -170,15 +171,16 @@ impl Item<'_> for Rumour {
     }
 }
 
-/// Announces the messages of an origin that the sender holds: id, generation (varint), the first sequence number held
-/// (varint), the distance to the last one received (varint).
+/// The range of an origin's messages that the sender has cached.
+///
+/// Encoding: id, generation (varint), `first` (varint), `last - first` (varint).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Announcement {
-    /// The origin.
+    /// The member that published the messages.
     pub origin: Identity,
-    /// The first number held.
+    /// The lowest cached sequence number.
     pub first: u64,
-    /// The last number received.
+    /// The highest sequence number received.
     pub last: u64,
 }
 
@@ -198,20 +200,22 @@ impl Item<'_> for Announcement {
     }
 }
 
-/// Requests messages of an origin: id, generation (varint), the first number (varint), and a bit for each of the 64
-/// numbers after it (8 bytes, the lowest bit for the next number; none above 2^64 - 1).
+/// A request for messages from one origin.
+///
+/// Encoding: id, generation (varint), `first` (varint), `more` (8 bytes). No requested sequence number may exceed
+/// 2^64 - 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// The origin.
+    /// The member that published the messages.
     pub origin: Identity,
-    /// The first number requested.
+    /// The first requested sequence number.
     pub first: u64,
-    /// Bit i is set if number `first + 1 + i` is requested, too.
+    /// A bitmap of additional requests. Bit `i` requests sequence number `first + 1 + i`.
     pub more: u64,
 }
 
 impl Wanted {
-    /// The requested numbers, ascending.
+    /// Returns the requested sequence numbers in ascending order.
     pub fn sequences(&self) -> impl Iterator<Item = u64> + use<> {
         let Self { first, more, .. } = *self;
         let following = (0..64).filter(move |bit| more >> bit & 1 == 1).map(move |bit| first.saturating_add(1 + bit));

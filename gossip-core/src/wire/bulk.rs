@@ -1,4 +1,4 @@
-//! Sections about bodies: payloads that are too large for a datagram and are sent in parts.
+//! Sections for transferring *bodies*: broadcast payloads that are too large for a datagram and are split into parts.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -9,10 +9,10 @@ use super::broadcast::ShortId;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 use super::{ClusterKey, Writer, tag};
 
-/// Maximum number of parts of a body.
+/// Maximum number of parts in a body.
 pub const MAX_PARTS: u32 = 1 << 20;
 
-/// A section about bodies.
+/// A decoded section of the bulk transfer protocol.
 #[derive(Clone, Copy, Debug)]
 pub enum Section<'a> {
     /// See [`tag::BODY_WANT`].
@@ -59,14 +59,15 @@ impl<'a> Section<'a> {
     }
 }
 
-/// Replaces the payload in a message if that is sent in parts: the payload's length (varint, 1 to 2^32 - 1), the length
-/// of each part but the last (varint, 64 to 65 535; at most 2^20 parts), the payload's checksum (8 bytes,
-/// [`super::ClusterKey::body`]).
+/// Describes a large payload, and replaces it in the broadcast message.
+///
+/// Encoding: payload length (varint, 1 to 2^32 - 1), part length (varint, 64 to 65 535), payload checksum (8 bytes,
+/// [`super::ClusterKey::body`]). A payload has at most 2^20 parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Manifest {
     /// The length of the payload, in bytes.
     pub len: u32,
-    /// The length of a part, in bytes.
+    /// The length of every part except the last, in bytes.
     pub part: u16,
     /// The payload's checksum.
     pub check: u64,
@@ -76,7 +77,7 @@ impl Manifest {
     /// Minimum length of a part in bytes.
     pub const MIN_PART: u16 = 64;
 
-    /// Creates the manifest of a payload of 1 to 2^32 - 1 bytes, in parts of this length.
+    /// Creates the manifest for splitting `payload` (1 to 2^32 - 1 bytes) into parts of `part` bytes.
     pub fn of(key: &ClusterKey, part: u16, payload: &[u8]) -> Self {
         Self { len: payload.len() as u32, part, check: key.body(payload) }
     }
@@ -94,7 +95,7 @@ impl Manifest {
         self.len.div_ceil(u32::from(self.part))
     }
 
-    /// Decodes a manifest that takes all of `bytes`.
+    /// Decodes a manifest, which must span all of `bytes`.
     ///
     /// # Errors
     /// See [`DecodeError`].
@@ -121,12 +122,12 @@ impl Item<'_> for Manifest {
     }
 }
 
-/// A run of parts: the number of parts skipped since the last run (varint), and the run's length less one (varint).
+/// A range of consecutive parts, run-length encoded as two varints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Run {
-    /// Number of parts skipped.
+    /// Number of parts skipped since the previous run.
     pub gap: u32,
-    /// Number of parts in the run after the first.
+    /// The length of the run minus one.
     pub more: u32,
 }
 
@@ -142,7 +143,7 @@ impl Item<'_> for Run {
     }
 }
 
-/// Converts part numbers, which must ascend, into runs.
+/// Run-length encodes part numbers, which must be in ascending order.
 pub fn runs(parts: impl Iterator<Item = u32>) -> impl Iterator<Item = Run> {
     let mut parts = parts.peekable();
     let mut next = 0;
@@ -158,7 +159,7 @@ pub fn runs(parts: impl Iterator<Item = u32>) -> impl Iterator<Item = Run> {
     })
 }
 
-/// Converts runs into ranges, and ends at the highest number that a body can have.
+/// Converts runs into ranges, stopping at the first run that exceeds [`MAX_PARTS`].
 fn ranges<'a>(runs: List<'a, Run>) -> impl Iterator<Item = Range<u32>> + use<'a> {
     let mut next = 0_u32;
     runs.iter().map_while(move |run| {
@@ -168,33 +169,35 @@ fn ranges<'a>(runs: List<'a, Run>) -> impl Iterator<Item = Range<u32>> + use<'a>
     })
 }
 
-/// The parts of a body that the sender has: the message's short id (4 bytes), then either 0 and the runs of parts, or
-/// 1, the number of the first part covered (varint, a multiple of 8) and one bit for each part from there, the lowest
-/// of a byte first. No run means that the sender has nothing of the body and will not fetch it.
+/// Advertises which parts of a body the sender has.
+///
+/// Encoding: the message's short id (4 bytes), followed by either 0 and a list of runs, or 1, the first part number
+/// (varint, a multiple of 8) and a bitmap. An empty list of runs means that the sender has no parts and will not fetch
+/// any.
 #[derive(Clone, Copy, Debug)]
 pub struct Have<'a> {
-    /// The message.
+    /// The message's short id.
     pub body: ShortId,
-    /// The parts.
+    /// The parts that the sender has.
     pub held: Held<'a>,
 }
 
 /// The two encodings of a set of parts.
 #[derive(Clone, Copy, Debug)]
 pub enum Held<'a> {
-    /// As runs.
+    /// A run-length encoded set.
     Runs(List<'a, Run>),
-    /// As a bitmap.
+    /// A bitmap with one bit per part.
     Bits {
-        /// The part of the first bit.
+        /// The part number that the first bit represents.
         first: u32,
-        /// The bits, the lowest of a byte first.
+        /// The bitmap, least significant bit first.
         bits: &'a [u8],
     },
 }
 
 impl<'a> Have<'a> {
-    /// The parts as ascending ranges.
+    /// Returns the parts as ranges in ascending order.
     pub fn ranges(&self) -> impl Iterator<Item = Range<u32>> + use<'a> {
         let (runs, bits) = match self.held {
             Held::Runs(runs) => (Some(ranges(runs)), None),
@@ -208,7 +211,7 @@ impl<'a> Have<'a> {
         runs.into_iter().flatten().chain(bits.into_iter().flatten())
     }
 
-    /// Whether the sender has nothing of the body.
+    /// Whether the sender has no parts of the body.
     pub fn is_nothing(&self) -> bool {
         matches!(self.held, Held::Runs(runs) if runs.iter().next().is_none())
     }
@@ -245,17 +248,17 @@ impl<'a> Item<'a> for Have<'a> {
     }
 }
 
-/// Requests parts: the message's short id (4 bytes), runs of parts.
+/// A request for parts. Encoding: the message's short id (4 bytes), then a list of runs.
 #[derive(Clone, Copy, Debug)]
 pub struct Get<'a> {
-    /// The message.
+    /// The message's short id.
     pub body: ShortId,
     /// The requested parts.
     pub runs: List<'a, Run>,
 }
 
 impl<'a> Get<'a> {
-    /// The requested parts, ascending.
+    /// Returns the requested part numbers in ascending order.
     pub fn parts(&self) -> impl Iterator<Item = u32> + use<'a> {
         ranges(self.runs).flatten()
     }
@@ -272,17 +275,19 @@ impl<'a> Item<'a> for Get<'a> {
     }
 }
 
-/// A part of a body: the message's short id (4 bytes), the part's number (varint), the sending time by the sender's
-/// clock in units of 64 microseconds (2 bytes, modulo 2^16), the part's bytes to the section's end.
+/// One part of a body.
+///
+/// Encoding: the message's short id (4 bytes), part number (varint), send time (2 bytes), and the data, which extends
+/// to the end of the section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part<'a> {
-    /// The message.
+    /// The message's short id.
     pub body: ShortId,
-    /// The number of the part, from 0.
+    /// The zero-based part number.
     pub number: u32,
-    /// The sending time.
+    /// The send time on the sender's clock, in units of 64 microseconds, modulo 2^16.
     pub sent: u16,
-    /// The bytes of the part.
+    /// The part's data.
     pub bytes: &'a [u8],
 }
 

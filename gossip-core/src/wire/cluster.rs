@@ -1,4 +1,4 @@
-//! Hashes that all members of a cluster compute in the same way, keyed by the cluster's label.
+//! Hash functions keyed by the cluster label, so that all members of a cluster compute the same values.
 
 use core::hash::Hasher as _;
 
@@ -8,11 +8,12 @@ use siphasher::sip128::{Hasher128 as _, SipHasher24};
 use super::broadcast::TopicHash;
 use crate::identity::{Identity, NodeId};
 
-/// Maximum number of hashed bytes for which a packet is copied, to hash it in one piece.
+/// Hash inputs up to this length are copied into a stack buffer and hashed in a single call.
 const SHORT: usize = 64;
 
-/// The key derived from a cluster's label: SipHash-2-4-128 of `gossip/1 ` and the label under the all-zero key. All
-/// hashes on the wire are SipHash-1-3 under this key, of a byte for the purpose and then the fields, big-endian.
+/// The hash key of a cluster: SipHash-2-4-128 of `gossip/1 ` and the cluster label, using the all-zero key.
+///
+/// Every hash on the wire is SipHash-1-3 with this key, over a domain separation byte followed by big-endian fields.
 #[derive(Clone, Debug)]
 pub struct ClusterKey(SipHasher13);
 
@@ -25,10 +26,11 @@ impl ClusterKey {
         Self(SipHasher13::new_with_key(&hasher.finish128().as_bytes()))
     }
 
-    /// The checksum of a packet: the low half of the hash of `P`, the first byte, and everything after the checksum.
+    /// Returns a packet's checksum: the low 32 bits of the hash of `P`, the first byte, and everything after the
+    /// checksum field.
     pub fn checksum(&self, packet: &[u8]) -> u32 {
         if let Some(to) = packet.len().checked_sub(3).filter(|len| *len <= SHORT) {
-            // Most short packets are probes. Hashing them in one piece costs half.
+            // Most short packets are probes, and a single call hashes them in half the time.
             let mut bytes = [0; SHORT];
             [bytes[0], bytes[1]] = [b'P', packet[0]];
             bytes[2..to].copy_from_slice(&packet[5..]);
@@ -40,7 +42,7 @@ impl ClusterKey {
         hasher.finish() as u32
     }
 
-    /// The checksum of a payload that is sent in parts: the hash of `B` and its bytes.
+    /// Returns the checksum of a payload that is sent in parts: the hash of `B` and the payload.
     pub fn body(&self, payload: &[u8]) -> u64 {
         let mut hasher = self.0;
         hasher.write(b"B");
@@ -48,7 +50,7 @@ impl ClusterKey {
         hasher.finish()
     }
 
-    /// The short form of a topic: the low half of the hash of `W` and its bytes.
+    /// Returns a topic's hash: the low 32 bits of the hash of `W` and the topic.
     pub fn topic(&self, topic: &[u8]) -> TopicHash {
         let mut hasher = self.0;
         hasher.write(b"W");
@@ -56,35 +58,36 @@ impl ClusterKey {
         TopicHash(hasher.finish() as u32)
     }
 
-    /// The short name of a sender: the low half of the hash of `S`, id and generation.
+    /// Returns a member's short name: the low 32 bits of the hash of `S`, its id and its generation.
     pub fn short(&self, sender: Identity) -> u32 {
         self.hash::<25>(b'S', sender.id, &[sender.generation]) as u32
     }
 
-    /// The position of an id in the member table: the high half of the hash of `T` and the id. Its top bits are its
-    /// bucket.
+    /// Returns an id's position in the member table: the high 32 bits of the hash of `T` and the id. The top bits of
+    /// the position select the bucket.
     pub fn position(&self, id: NodeId) -> u32 {
         (self.hash::<17>(b'T', id, &[]) >> 32) as u32
     }
 
-    /// A live member's part in the fingerprint of the table: the hash of `M`, id, generation and incarnation.
+    /// Returns a live member's contribution to the table fingerprint: the hash of `M`, id, generation and incarnation.
     pub fn member(&self, member: Identity, incarnation: u64) -> u64 {
         self.hash::<33>(b'M', member.id, &[member.generation, incarnation])
     }
 
-    /// The part of a run of a writer's versions in the fingerprint of a causal context: the hash of `V`, id,
-    /// generation, and the first and last counter of the run.
+    /// Returns the contribution of a range of a writer's versions to the fingerprint of a causal context: the hash of
+    /// `V`, id, generation, and the range's first and last counter.
     pub fn run(&self, writer: Identity, first: u64, last: u64) -> u64 {
         self.hash::<41>(b'V', writer.id, &[writer.generation, first, last])
     }
 
-    /// The part of a write in the fingerprint of the key-value store's entries: the hash of `E`, the writer's id and
+    /// Returns a write's contribution to the fingerprint of the key-value entries: the hash of `E`, the writer's id and
     /// generation, and the counter.
     pub fn head(&self, writer: Identity, counter: u64) -> u64 {
         self.hash::<33>(b'E', writer.id, &[writer.generation, counter])
     }
 
-    /// The secret for comparing maps: the hashes of `I`, a zero id and the number 1, and of the same with 2.
+    /// Returns the hash key for set reconciliation between key-value stores. Its halves are the hashes of `I`, an
+    /// all-zero id, and the number 1 or 2 respectively.
     #[cfg(feature = "kv")]
     pub(crate) fn index(&self) -> [u8; 16] {
         let half = |number| self.hash::<25>(b'I', NodeId::from_bytes([0; 16]), &[number]).to_be_bytes();
@@ -94,7 +97,8 @@ impl ClusterKey {
         secret
     }
 
-    /// The hash of `domain`, `id` and `numbers`, which take `LEN` bytes together. Hashing them in one piece costs half.
+    /// Hashes `domain`, `id` and `numbers`, whose total length is `LEN` bytes. A single call takes half the time of
+    /// incremental hashing.
     fn hash<const LEN: usize>(&self, domain: u8, id: NodeId, numbers: &[u64]) -> u64 {
         let mut bytes = [0; LEN];
         bytes[0] = domain;

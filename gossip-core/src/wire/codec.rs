@@ -1,4 +1,4 @@
-//! Encoding of the primitives: fixed integers, varints, ids by reference, addresses, blobs.
+//! Decoding of the wire format's primitives: fixed-width integers, varints, id references, addresses and byte strings.
 
 use core::fmt;
 
@@ -7,11 +7,11 @@ use gossip_collections::{Cursor, varint};
 use crate::identity::NodeId;
 use crate::peer::Peer;
 
-/// Why bytes are not a valid packet.
+/// The reason why a packet could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// The packet ends inside a field.
+    /// The packet ends in the middle of a field.
     Truncated,
     /// Bytes are left over after the last field of a section.
     TrailingBytes,
@@ -19,11 +19,11 @@ pub enum DecodeError {
     NonCanonical,
     /// A value is outside its range.
     OutOfRange,
-    /// A reference to an id that the packet does not list, or a listed id without a reference.
+    /// A reference points outside the packet's id list, or a listed id is never referenced.
     IdReference,
-    /// A second section of a kind that a packet may have only once: [`super::tag::is_conversation`].
+    /// The packet has more than one request or response section; see [`super::tag::is_conversation`].
     Repeated,
-    /// The bytes are not an address of this transport.
+    /// The bytes are not a valid address for this transport.
     InvalidPeer,
 }
 
@@ -43,11 +43,11 @@ impl fmt::Display for DecodeError {
 
 impl core::error::Error for DecodeError {}
 
-/// The packet has no room for an item. The writer is at the same position as before.
+/// The item does not fit in the packet. The writer's position is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoSpace;
 
-/// The ids that a packet lists, and the sender's id, which is reference 0.
+/// A packet's id list. Reference 0 denotes the sender, and the listed ids are numbered from 1.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ids<'a> {
     pub(super) sender: NodeId,
@@ -76,16 +76,17 @@ fn invalid(error: varint::Invalid) -> DecodeError {
     }
 }
 
-/// Reads fields from the front of a section's body.
+/// A cursor that decodes the fields of a section's body.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader<'a> {
     rest: Cursor<'a>,
     ids: Ids<'a>,
-    /// The highest reference so far. A new one must be the next. [`CHECKED`] means that the packet was checked before.
+    /// The highest id reference seen so far, or [`CHECKED`] if the packet has already been validated. New references
+    /// must be consecutive.
     referred: u64,
 }
 
-/// Higher than the number of references in any packet.
+/// A sentinel that exceeds the number of references in any packet.
 const CHECKED: u64 = u64::MAX;
 
 impl<'a> Reader<'a> {
@@ -93,7 +94,7 @@ impl<'a> Reader<'a> {
         Self { rest: Cursor::new(bytes), ids, referred: 0 }
     }
 
-    /// A reader of bytes that were checked before, which skips the checks of the packet as a whole.
+    /// Creates a reader for bytes that have already been validated. It skips the packet-level checks.
     pub(super) fn checked(bytes: &'a [u8], ids: Ids<'a>) -> Self {
         Self { referred: CHECKED, ..Self::new(bytes, ids) }
     }
@@ -102,12 +103,12 @@ impl<'a> Reader<'a> {
         self.referred == CHECKED
     }
 
-    /// A reader of bytes without references to ids.
+    /// Creates a reader for bytes that contain no id references.
     pub(crate) fn plain(bytes: &'a [u8]) -> Self {
         Self::new(bytes, Ids { sender: NodeId::from_bytes([0; 16]), listed: &[] })
     }
 
-    /// A reader of `bytes` that has the same ids and goes on counting references.
+    /// Creates a reader for `bytes` that inherits this reader's id list and reference count.
     #[inline]
     pub(super) fn over(&self, bytes: &'a [u8]) -> Self {
         Self { rest: Cursor::new(bytes), ..*self }
@@ -146,7 +147,7 @@ impl<'a> Reader<'a> {
         self.array().map(u16::from_be_bytes)
     }
 
-    /// A byte that is 0 or 1.
+    /// Reads a boolean byte, which must be 0 or 1.
     pub(super) fn flag(&mut self) -> Result<bool, DecodeError> {
         match self.u8()? {
             0 => Ok(false),
@@ -175,7 +176,7 @@ impl<'a> Reader<'a> {
         usize::try_from(self.varint()?).map_err(|_| DecodeError::OutOfRange)
     }
 
-    /// Bytes after their length.
+    /// Reads a length-prefixed byte string of at most `max` bytes.
     #[inline]
     pub(super) fn blob(&mut self, max: usize) -> Result<&'a [u8], DecodeError> {
         let len = self.varint_usize()?;
@@ -189,7 +190,7 @@ impl<'a> Reader<'a> {
         self.array().map(NodeId::from_bytes)
     }
 
-    /// An id by its reference. References to new ids must come in the order of the list.
+    /// Reads an id reference and resolves it. Ids must first be referenced in the order in which they are listed.
     #[inline]
     pub(super) fn id(&mut self) -> Result<NodeId, DecodeError> {
         let reference = self.varint()?;
@@ -209,15 +210,15 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A value inside a section that can be read and written.
+/// A value that can be encoded in a section.
 pub trait Item<'a>: Sized {
-    /// Reads a value from the front.
+    /// Decodes a value and advances the reader.
     fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError>;
-    /// Writes the value. On an error, the section or list around it removes the partial bytes.
+    /// Encodes the value. On error, the enclosing section or list discards the partial output.
     fn write(&self, writer: &mut super::Writer<'_>) -> Result<(), NoSpace>;
 }
 
-/// Items that fill a section to its end. All of them were checked when the packet was decoded.
+/// A list of items that extends to the end of a section. The items were validated when the packet was decoded.
 #[derive(Clone, Copy, Debug)]
 pub struct List<'a, T> {
     reader: Reader<'a>,
@@ -225,7 +226,7 @@ pub struct List<'a, T> {
 }
 
 impl<'a, T: Item<'a>> List<'a, T> {
-    /// Takes the rest of `reader` as items, and checks each unless that was done before.
+    /// Consumes the rest of `reader` as a list, validating each item unless the packet is already validated.
     pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let list = Self { reader: *reader, items: core::marker::PhantomData };
         if reader.is_checked() {
@@ -242,7 +243,7 @@ impl<'a, T: Item<'a>> List<'a, T> {
         self.reader.rest().len()
     }
 
-    /// The items, decoded as they are returned.
+    /// Returns an iterator that decodes the items lazily.
     pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
         let mut reader = self.reader;
         core::iter::from_fn(move || if reader.is_empty() { None } else { T::read(&mut reader).ok() })

@@ -1,17 +1,19 @@
-//! Network coordinates of members.
+//! Wire encoding of network coordinates, which predict the round-trip time between members.
 
 use super::codec::{DecodeError, Item, NoSpace, Reader};
 use super::writer::Writer;
 
-/// The sender's network coordinate (Vivaldi, SIGCOMM 2004): position (three times 2 bytes, two's complement), height (1
-/// byte), error (1 byte). The estimated round trip of two members is their distance plus both heights.
+/// The sender's network coordinate (Vivaldi, SIGCOMM 2004). The estimated round-trip time between two members is their
+/// distance plus both heights.
+///
+/// Encoding: position (three axes of 2 bytes, two's complement), height (1 byte), error (1 byte).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coordinate {
     /// The position on each axis, in units of 16 µs.
     pub position: [i16; 3],
-    /// The square of this value, in units of 8 µs, is added to every round trip of the sender.
+    /// The square root of the height. The height is in units of 8 µs, and is added to each of the sender's round trips.
     pub height: u8,
-    /// The relative error that the sender expects, in units of 1/255; 0 counts as 1.
+    /// The sender's estimate of its relative error, in units of 1/255. A value of 0 is treated as 1.
     pub error: u8,
 }
 

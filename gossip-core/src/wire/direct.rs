@@ -1,4 +1,4 @@
-//! Sections of direct messages.
+//! Packet sections for direct (point-to-point) messages.
 
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 use super::{Writer, tag};
@@ -6,7 +6,8 @@ use super::{Writer, tag};
 /// Number of ports, which are numbered from 0.
 pub const PORTS: u8 = 8;
 
-/// A section of direct messages. Each names its receiver, because another member may use the address by now.
+/// A decoded direct message section. Each identifies its receiver, because the address may since have been reused by
+/// another member.
 #[derive(Clone, Copy, Debug)]
 pub enum Section<'a> {
     /// See [`tag::DIRECT`].
@@ -46,17 +47,19 @@ impl<'a> Section<'a> {
     }
 }
 
-/// A direct message: short name of the receiver (4 bytes), port (1 byte, below 8), sequence number (varint, from 1),
-/// payload (to the end of the section).
+/// A direct message.
+///
+/// Encoding: the receiver's short name (4 bytes), port (1 byte, below 8), sequence number (varint, from 1), and the
+/// payload, which extends to the end of the section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message<'a> {
     /// [`super::ClusterKey::short`] of the receiver.
     pub to: u32,
-    /// The receiver's inbox.
+    /// The destination port, which selects the receiver's inbox.
     pub port: u8,
-    /// The number of the message from this generation of the sender to the receiver. Numbers may be skipped.
+    /// The sequence number, counted per sender generation and receiver. Numbers may be skipped.
     pub sequence: u64,
-    /// The application's bytes.
+    /// The application's payload.
     pub payload: &'a [u8],
 }
 
@@ -80,21 +83,23 @@ impl<'a> Item<'a> for Message<'a> {
     }
 }
 
-/// Answers to direct messages: short name of their sender (4 bytes), then one answer for each.
+/// Acknowledgements of direct messages. Encoding: the short name of the messages' sender (4 bytes), then one [`Answer`]
+/// per message.
 #[derive(Clone, Copy, Debug)]
 pub struct Answers<'a> {
     /// [`super::ClusterKey::short`] of the messages' sender.
     pub to: u32,
-    /// The answers.
+    /// One acknowledgement or rejection per message.
     pub answers: List<'a, Answer>,
 }
 
-/// The answer to a direct message: its sequence number (varint, from 1), and 1 byte: 0 received, 1 inbox full.
+/// The response to a direct message. Encoding: sequence number (varint, from 1), status (1 byte: 0 received, 1 inbox
+/// full).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// The number of the message.
+    /// The message's sequence number.
     pub sequence: u64,
-    /// Whether the receiver has the message. If not, its inbox is full, and the sender may try again.
+    /// Whether the receiver accepted the message. If not, its inbox is full and the sender may retry.
     pub taken: bool,
 }
 
@@ -113,18 +118,20 @@ impl Item<'_> for Answer {
     }
 }
 
-/// Says that a direct message waits for its receiver's disk: short name of its sender (4 bytes), sequence number (varint).
+/// Reports that a direct message has arrived but is waiting for a disk write at the receiver.
+///
+/// Encoding: the short name of the message's sender (4 bytes), sequence number (varint).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Held {
     /// [`super::ClusterKey::short`] of the message's sender.
     pub to: u32,
-    /// The number of the message.
+    /// The message's sequence number.
     pub sequence: u64,
 }
 
 impl Held {
-    /// Reads the body of a section. Further bytes are ignored.
+    /// Decodes the body of a section, ignoring trailing bytes.
     ///
     /// # Errors
     /// See [`DecodeError`].

@@ -1,4 +1,4 @@
-//! Sections with which the origin of many messages learns how far each member has come.
+//! Sections for broadcast flow control, with which a high-volume publisher tracks the progress of each member.
 
 use super::Writer;
 use super::codec::{DecodeError, NoSpace, Reader};
@@ -6,38 +6,38 @@ use super::codec::{DecodeError, NoSpace, Reader};
 /// Maximum length of [`Report::wanted`] in bytes.
 pub const MAX_WANTED_BYTES: usize = 128;
 
-/// See [`tag::FLOW_QUESTION`](super::tag::FLOW_QUESTION). All fields are varints.
+/// A publisher's progress query; see [`tag::FLOW_QUESTION`](super::tag::FLOW_QUESTION). All fields are varints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Question {
-    /// A number that the report repeats.
+    /// A token that the report echoes.
     pub token: u64,
-    /// The messages after this number are meant for the receiver, which has not confirmed them.
+    /// Messages after this sequence number are intended for the receiver, and it has not confirmed them.
     pub confirmed: u64,
-    /// The sender keeps the messages after this number for the receiver.
+    /// The sender still retains the messages after this sequence number for the receiver.
     pub released: u64,
-    /// The last number that the sender waits for.
+    /// The highest sequence number for which the sender awaits confirmation.
     pub mark: u64,
 }
 
-/// See [`tag::FLOW_REPORT`](super::tag::FLOW_REPORT). The numbers are varints.
+/// A member's progress report; see [`tag::FLOW_REPORT`](super::tag::FLOW_REPORT). All integers are varints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Report<'a> {
-    /// The token of the question.
+    /// The token from the query.
     pub token: u64,
-    /// The sender needs none of the kept messages up to this number.
+    /// The sender needs no retained message up to this sequence number.
     pub received: u64,
-    /// Number of messages of all origins by which its slowest reader is behind.
+    /// The backlog of the sender's slowest reader, in messages from all origins.
     pub unread: u64,
-    /// Number of messages of all origins that its readers have missed so far.
+    /// Total number of messages, from all origins, that the sender's readers have missed.
     pub dropped: u64,
     /// Bit `i % 8` of byte `i / 8` requests the message `received + 1 + i`.
     pub wanted: &'a [u8],
 }
 
 impl Question {
-    /// Reads the body of a section. Further bytes are ignored.
+    /// Decodes the body of a section, ignoring trailing bytes.
     ///
     /// # Errors
     /// See [`DecodeError`].
@@ -57,7 +57,7 @@ impl Question {
 }
 
 impl<'a> Report<'a> {
-    /// Reads the body of a section. Further bytes are ignored.
+    /// Decodes the body of a section, ignoring trailing bytes.
     ///
     /// # Errors
     /// See [`DecodeError`].
@@ -79,7 +79,7 @@ impl<'a> Report<'a> {
         writer.blob(self.wanted)
     }
 
-    /// The requested numbers, ascending.
+    /// Returns the requested sequence numbers in ascending order.
     pub fn sequences(&self) -> impl Iterator<Item = u64> {
         let bits = (0..self.wanted.len() * 8).filter(|bit| self.wanted[bit / 8] >> (bit % 8) & 1 == 1);
         bits.map(|bit| self.received.saturating_add(1 + bit as u64))

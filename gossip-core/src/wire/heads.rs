@@ -1,24 +1,24 @@
-//! Sections with which members compare which messages exist, long after those have left the histories.
+//! Sections with which members compare each publisher's range of sequence numbers (its *head*). This detects lost
+//! messages even after they have been evicted from every cache.
 
 use super::Writer;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 use crate::identity::Identity;
 
-/// Number of buckets into which heads are sorted by the short names of their origins.
+/// Number of buckets in a digest. The origin's short name determines a head's bucket.
 pub(crate) const BUCKETS: usize = 32;
 
-/// The range of messages that one generation of an origin has published for applications. See
-/// [`tag::HEADS`](super::tag::HEADS).
+/// The range of application messages published by one generation of an origin. See [`tag::HEADS`](super::tag::HEADS).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Head {
-    /// The origin.
+    /// The member that published the messages.
     pub origin: Identity,
-    /// The lowest known number of such a message.
+    /// The lowest known sequence number of an application message.
     pub first: u64,
-    /// The highest one.
+    /// The highest known sequence number of an application message.
     pub last: u64,
-    /// The numbers after `last` up to this one are not for applications.
+    /// The sequence numbers after `last`, up to and including this one, belong to internal messages.
     pub quiet_through: u64,
     /// The age of the first message in milliseconds.
     pub first_age: u64,
@@ -60,9 +60,9 @@ impl Item<'_> for Head {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Digest {
-    /// The hash of all heads.
+    /// A single hash over all heads.
     Fingerprint(u32),
-    /// The hash of each bucket. It requests the heads of those that differ.
+    /// One hash per bucket. The receiver responds with its heads in the buckets that differ.
     Buckets([u32; BUCKETS]),
 }
 

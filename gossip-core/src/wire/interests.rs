@@ -1,4 +1,4 @@
-//! Topics that members want.
+//! The section in which members advertise their topic subscriptions.
 //!
 //! ```text
 //! flags 1 | topic 4 ...
@@ -7,16 +7,16 @@
 use super::Writer;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 
-/// Maximum number of topics in a list. A member that wants more gets all topics.
+/// Maximum number of topics in a list. A member that needs more receives all topics.
 pub const MAX_INTERESTS: usize = 64;
 
-/// The flag of a list. Without it all topics are wanted.
+/// Flag: a topic list follows. Otherwise the sender wants all topics.
 const SOME: u8 = 1;
-/// The flag of interests that only apply to the answer to this packet.
+/// Flag: the subscriptions apply only to the response to this packet.
 const OF_ANSWER: u8 = 2;
 
-/// The hash of a topic, 4 bytes: [`ClusterKey::topic`](super::ClusterKey::topic). If two topics share one, a member
-/// that wants one of them gets both.
+/// A topic's 4-byte hash; see [`ClusterKey::topic`](super::ClusterKey::topic). If two topics collide, a subscriber of
+/// either is sent both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicHash(pub u32);
 
@@ -30,11 +30,13 @@ impl Item<'_> for TopicHash {
     }
 }
 
-/// Topics wanted on the sender's side of a link, or in the answer to a question: flags (1 byte: 1 not all topics, 2 for
-/// the answer to this packet), and with flag 1 at most [`MAX_INTERESTS`] [`TopicHash`]es, ascending.
+/// The topics wanted on the sender's side of a link, or in the response to a request.
+///
+/// Encoding: flags (1 byte: 1 a topic list follows, 2 applies to the response to this packet). With flag 1, up to
+/// [`MAX_INTERESTS`] [`TopicHash`]es follow in ascending order.
 #[derive(Clone, Copy, Debug)]
 pub struct Interests<'a> {
-    /// Whether the interests apply to the answer to this packet, and not to the link.
+    /// Whether the subscriptions apply to the response to this packet instead of the link.
     pub of_answer: bool,
     /// The topics, or `None` for all.
     pub topics: Option<List<'a, TopicHash>>,

@@ -1,4 +1,7 @@
-//! Sections of the key-value map.
+//! Packet sections of the replicated key-value store.
+//!
+//! A *writer* is one process lifetime of a member, identified by its id and its *life* (its generation plus 16 random
+//! bits). Each writer numbers its writes with a counter that starts at 1.
 
 mod delta;
 pub mod inquiry;
@@ -12,7 +15,7 @@ use crate::identity::Identity;
 /// Maximum length of a key in bytes.
 pub const MAX_KEY: usize = 255;
 
-/// A section of the key-value store.
+/// A decoded key-value section.
 #[derive(Clone, Copy, Debug)]
 pub enum Section<'a> {
     /// See [`tag::KV_ENTRIES`].
@@ -95,16 +98,18 @@ impl<'a> Section<'a> {
     }
 }
 
-/// An entry, the state of a key: a writer's id, life (varint), counter (varint, from 1), flags (1 byte: 1 the key is
-/// one of the writer's own, 2 it expires, 4 and 8 the kind of state), milliseconds until it expires (varint) if it
-/// does, key (length, at most 255 bytes), and the state.
+/// The state of one key, as of a particular write.
+///
+/// Encoding: the writer's id and life (varint), counter (varint, from 1), flags (1 byte: 1 own key, 2 has a TTL, 4 and
+/// 8 the kind of state), remaining TTL in milliseconds (varint, only with flag 2), key (length-prefixed, at most 255
+/// bytes), state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
-    /// The writer and its life.
+    /// The writer's id and life.
     pub writer: Identity,
-    /// The number of the write in that life.
+    /// The writer's counter for this write.
     pub counter: u64,
-    /// Whether the key is one of the writer's own.
+    /// Whether the key is in the writer's own namespace.
     pub own: bool,
     /// Milliseconds until the key expires, or `None` if it does not.
     pub expires: Option<u64>,
@@ -117,20 +122,21 @@ pub struct Entry<'a> {
 /// The state of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State<'a> {
-    /// Flags 0: the write set a register. All earlier writes of the key that the receiver may know are by the same
-    /// writer. Stamp (8 bytes), value (length).
+    /// Flags 0: the write set a register, and every earlier write to the key that the receiver may know came from the
+    /// same writer. Encoding: timestamp (8 bytes), value (length-prefixed).
     Value {
-        /// The hybrid logical clock of the write: Unix milliseconds (48 bits), then a counter (16 bits).
+        /// The write's hybrid logical clock timestamp: Unix milliseconds (48 bits), then a counter (16 bits).
         stamp: u64,
         /// The value.
         value: &'a [u8],
     },
-    /// Flags 4: the write deleted the key. Its earlier writes are as with flags 0.
+    /// Flags 4: the write deleted the key. As with flags 0, all earlier writes came from the same writer.
     Deleted,
-    /// Flags 8: the sender has seen the write, and nothing is left of it or of the same writer's writes before it.
+    /// Flags 8: the sender has seen the write, but neither it nor the same writer's earlier writes have any remaining
+    /// effect.
     Gone,
-    /// Flags 12: the full state of the key, or a change of it, after its length. It shows the write. The bytes are
-    /// unchecked.
+    /// Flags 12: the key's full state or a delta, length-prefixed, which includes the write. The bytes are not
+    /// validated.
     Full(&'a [u8]),
 }
 
@@ -182,35 +188,35 @@ impl<'a> Item<'a> for Entry<'a> {
     }
 }
 
-/// The sender's state of certain keys: a flag (1 byte: 1 asks which writes are gone), the entries.
+/// The sender's state for a set of keys. Encoding: `wants_answer` (1 byte), then the entries.
 #[derive(Clone, Copy, Debug)]
 pub struct States<'a> {
-    /// Whether the receiver should answer with the writes that it knows to be gone.
+    /// Whether the receiver should respond with those writes that it knows to be superseded or deleted.
     pub wants_answer: bool,
     /// The entries.
     pub entries: List<'a, Entry<'a>>,
 }
 
-/// A part of a key's state that is too long for a packet: the id of a writer, life (varint) and counter (varint, at
-/// least 1) of a write that the key shows; milliseconds until it expires plus one, or 0 (varint); the length (varint) and the
-/// checksum ([`super::ClusterKey::body`], 8 bytes) of the whole; the number of the part (varint, from 0), and its bytes
-/// to the section's end. All parts but the last have 400. Without bytes the section only announces the state. The whole
-/// is encoded as in a snapshot.
+/// One part of a key's state that is too large for a packet. The complete state is encoded as in a snapshot.
+///
+/// Encoding: the writer's id, life (varint) and counter (varint, from 1); the remaining TTL in milliseconds plus one,
+/// or 0 for none (varint); total length (varint); checksum (8 bytes, [`super::ClusterKey::body`]); part number
+/// (varint); and the data, which extends to the end of the section. Every part except the last has 400 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part<'a> {
-    /// The writer of a write that the key shows.
+    /// The writer of one of the key's current writes.
     pub writer: Identity,
-    /// The number of the write.
+    /// The writer's counter for that write.
     pub counter: u64,
     /// Milliseconds until the key expires, or `None` if it does not.
     pub expires: Option<u64>,
-    /// The length of the whole.
+    /// The length of the complete state in bytes.
     pub total: usize,
-    /// The checksum of the whole.
+    /// The checksum of the complete state.
     pub sum: u64,
-    /// The number of this part.
+    /// The zero-based part number.
     pub number: usize,
-    /// The bytes of this part, or none if the section only announces the state.
+    /// The part's data. It is empty if the section only announces the state.
     pub bytes: &'a [u8],
 }
 
@@ -234,18 +240,18 @@ impl<'a> Item<'a> for Part<'a> {
     }
 }
 
-/// Requests parts of a key's state: the id of a writer, life (varint) and counter (varint, from 1) of a write that the
-/// key shows; the number of a part (varint), and a bit for each of the 32 parts from there (4 bytes, the
-/// lowest bit for the first).
+/// A request for parts of a key's state.
+///
+/// Encoding: the writer's id, life (varint) and counter (varint, from 1), first part number (varint), bitmap (4 bytes).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fetch {
-    /// The writer of a write that the key shows.
+    /// The writer of one of the key's current writes.
     pub writer: Identity,
-    /// The number of the write.
+    /// The writer's counter for that write.
     pub counter: u64,
-    /// The first part.
+    /// The part number that the lowest bit of `mask` represents.
     pub first: usize,
-    /// The parts that are wanted, from the first on.
+    /// A bitmap of the requested parts. Bit `i` requests part `first + i`.
     pub mask: u32,
 }
 
@@ -265,27 +271,29 @@ impl<'a> Item<'a> for Fetch {
     }
 }
 
-/// The versions that the sender has seen of the writers in a range: flags (1 byte: 1 the range begins after a writer, 2
-/// it ends with the last one listed, 4 the page answers another), the fingerprints of all seen versions and of the
-/// entries (8 bytes each), the writer before the range (16-byte id, life as varint) if there is one, then all writers
-/// that the sender knows in the range, ascending by id and life.
+/// One page of the sender's causal context: the versions that it has seen from a range of writers.
+///
+/// Encoding: flags (1 byte: 1 `after` is present, 2 `cut`, 4 `reply`), two fingerprints (8 bytes each), the optional
+/// `after` (16-byte id, life as a varint), and then every writer in the range that the sender knows, sorted by id and
+/// life.
 #[derive(Clone, Copy, Debug)]
 pub struct ContextPage<'a> {
     /// The fingerprints of the versions that the sender has seen, and of its entries.
     pub fingerprints: (u64, u64),
-    /// The writer after which the range begins, or `None` if it begins with the first.
+    /// The exclusive lower bound of the range, or `None` if it starts with the first writer.
     pub after: Option<Identity>,
-    /// Whether the range ends with the last writer listed. If not, it has no end.
+    /// Whether the range ends at the last listed writer. Otherwise it has no upper bound.
     pub cut: bool,
-    /// Whether the page answers another, which showed that the sender lacks something. It gets no page in return.
+    /// Whether this page responds to one that revealed writes which the sender is missing. The receiver does not send
+    /// another page in return.
     pub reply: bool,
-    /// The writers, ascending. The order is not checked, because only the receiver knows a short sender's id. A wrong
-    /// order only makes the answer longer.
+    /// The writers in ascending order. The decoder does not verify the order, because only the receiver can resolve a
+    /// sender's short name to an id. An incorrect order only makes the response longer.
     pub writers: List<'a, Seen<'a>>,
 }
 
 impl<'a> ContextPage<'a> {
-    /// The flag of a range that ends with the last writer listed.
+    /// Flag: the range ends at the last listed writer.
     pub(crate) const CUT: u8 = 2;
 
     #[cfg(feature = "kv")]
@@ -313,7 +321,8 @@ impl<'a> ContextPage<'a> {
         self.writers.write(writer)
     }
 
-    /// Writes the fields before the writers, for a range without an end. Returns the flags and their position.
+    /// Writes the fields that precede the writers, for a range with no upper bound. Returns the offset and value of the
+    /// flags byte, so that the caller can patch it.
     pub(crate) fn write_range(
         writer: &mut Writer<'_>,
         fingerprints: (u64, u64),
@@ -333,27 +342,28 @@ impl<'a> ContextPage<'a> {
     }
 }
 
-/// How much of a writer was seen: id, life (varint), the counter up to which everything was seen (varint), and the runs
-/// of counters beyond it (length in bytes; for each run two varints: the lengths of the hole before it and of itself,
-/// less one).
+/// The set of counters that a member has seen from one writer.
+///
+/// Encoding: id, life (varint), `through` (varint), and a length-prefixed list of additional ranges. Each range is two
+/// varints: the length of the preceding gap minus one, and its own length minus one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen<'a> {
     /// The writer.
     pub writer: Identity,
-    /// All counters from 1 to this one were seen.
+    /// All counters from 1 up to and including this one have been seen.
     pub through: u64,
-    /// The encoded runs beyond it.
+    /// The encoded ranges above `through`.
     beyond: &'a [u8],
 }
 
 impl<'a> Seen<'a> {
-    /// Creates it from the counter up to which everything was seen, and the encoded runs beyond it.
+    /// Creates the set from its contiguous prefix and the encoded ranges above it.
     #[cfg(feature = "kv")]
     pub(crate) fn new(writer: Identity, through: u64, beyond: &'a [u8]) -> Self {
         Self { writer, through, beyond }
     }
 
-    /// The runs of counters seen, as first and last counter, ascending, with a hole between any two.
+    /// Returns the seen counters as inclusive ranges, in ascending order and separated by gaps.
     pub fn runs(&self) -> impl Iterator<Item = (u64, u64)> + use<'a> {
         let contiguous = (self.through > 0).then_some((1, self.through));
         contiguous.into_iter().chain(Runs { bytes: self.beyond, after: self.through }.map_while(Result::ok))
@@ -376,7 +386,7 @@ impl<'a> Item<'a> for Seen<'a> {
     }
 }
 
-/// Decodes runs.
+/// An iterator that decodes the ranges of a [`Seen`].
 struct Runs<'a> {
     bytes: &'a [u8],
     after: u64,
@@ -402,13 +412,15 @@ impl Iterator for Runs<'_> {
     }
 }
 
-/// Asks how much of a writer was seen, or answers that: flags (1 byte: 1 an answer), then the writer's id and life
-/// (varint) in a question, or [`Seen`] in an answer.
+/// A query for the writes that a member has seen from one writer, or the response.
+///
+/// Encoding: kind (1 byte: 0 query, 1 response), then the writer's id and life (varint) in a query, or [`Seen`] in a
+/// response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Receipt<'a> {
-    /// Asks how much of this writer the receiver has seen.
+    /// Asks which of this writer's writes the receiver has seen.
     Question(Identity),
-    /// Says how much the sender has seen.
+    /// Reports the writes that the sender has seen.
     Answer(Seen<'a>),
 }
 
@@ -436,7 +448,7 @@ impl<'a> Item<'a> for Receipt<'a> {
     }
 }
 
-/// Takes the rest of the section.
+/// Consumes the rest of the section.
 fn all<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], DecodeError> {
     reader.bytes(reader.rest().len())
 }

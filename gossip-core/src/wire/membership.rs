@@ -1,4 +1,4 @@
-//! Sections of membership.
+//! Packet sections of the membership protocol.
 
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 pub use super::coordinate::Coordinate;
@@ -7,7 +7,7 @@ use super::{Writer, tag};
 use crate::identity::{Identity, NodeId};
 use crate::peer::Peer;
 
-/// A section of membership.
+/// A decoded membership section.
 #[derive(Clone, Copy, Debug)]
 pub enum Section<'a, P> {
     /// See [`tag::PING`].
@@ -98,7 +98,7 @@ impl<'a, P: Peer> Section<'a, P> {
         }
     }
 
-    /// Whether the section asks a question or answers one; see [`tag::is_conversation`].
+    /// Whether the section is a request or a response; see [`tag::is_conversation`].
     pub fn is_conversation(&self) -> bool {
         tag::is_conversation(self.tag())
     }
@@ -139,11 +139,12 @@ impl Item<'_> for Identity {
     }
 }
 
-/// Asks to join: cookie (8 bytes, zero at first), 16 zero bytes, the sender's record. The zeros make it longer than its
-/// answer.
+/// A join request. Encoding: cookie (8 bytes), 16 zero bytes, the sender's record.
+///
+/// The padding makes the request longer than its response, which prevents amplification attacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Join<P> {
-    /// The cookie that the contact sent, or zero.
+    /// The cookie received from the contact (seed node), or zero in the first request.
     pub cookie: u64,
     /// The sender's own record.
     pub record: Record<P>,
@@ -165,12 +166,12 @@ impl<P: Peer> Item<'_> for Join<P> {
     }
 }
 
-/// Admits a joiner: number of live members (varint), the joiner's generation in the contact's table (varint).
+/// The response that accepts a join request. Both fields are varints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Welcome {
-    /// Number of live members that the contact knows, both of them included.
+    /// Number of live members that the contact knows, including itself and the joiner.
     pub live: u64,
-    /// The joiner's generation in the contact's table. If it is above the joiner's own, it is from an earlier run.
+    /// The joiner's generation in the contact's table. A value above the joiner's own comes from an earlier run.
     pub generation: u64,
 }
 
@@ -185,30 +186,34 @@ impl Item<'_> for Welcome {
     }
 }
 
-/// The state that a record claims for its member. If two records disagree, the one with the higher generation holds,
-/// then the one with the higher incarnation, then the one with the later state in the order here.
+/// The status that a record asserts for its member.
+///
+/// Conflicts between records are resolved by the higher generation, then the higher incarnation, and then the later
+/// variant of this enum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Claim {
-    /// The member answers.
+    /// The member is alive.
     Alive,
-    /// The member failed.
+    /// The member has failed.
     Down {
-        /// The member that decided so.
+        /// The member that declared it down.
         by: NodeId,
     },
-    /// The member left.
+    /// The member has left the cluster.
     Left,
 }
 
-/// The record of a member: id, generation (varint), incarnation (varint), claim (1 byte: 0 alive, 1 down, 2 left; after
-/// 1, the id of the member that decided), address (length, bytes), profile version (varint).
+/// A member's address and status, as gossiped between members.
+///
+/// Encoding: id, generation (varint), incarnation (varint), claim (1 byte: 0 alive, 1 down, 2 left), the id of the
+/// declaring member (only if down), address (length-prefixed), profile version (varint).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<P> {
     /// The member that the record describes.
     pub member: Identity,
-    /// The number of statements that the member made in this generation. Only the member itself increases it.
+    /// The SWIM incarnation number within this generation. Only the member itself increments it.
     pub incarnation: u64,
-    /// The claimed state.
+    /// The asserted status.
     pub claim: Claim,
     /// The member's address.
     pub addr: P,
@@ -250,13 +255,14 @@ impl<P: Peer> Item<'_> for Record<P> {
     }
 }
 
-/// A short announcement that a member is alive, for receivers that may already have its record: short name (4 bytes,
-/// [`super::ClusterKey::short`]), incarnation (varint).
+/// A compact announcement that a member is alive, for receivers that may already have its record.
+///
+/// Encoding: short name (4 bytes, [`super::ClusterKey::short`]), incarnation (varint).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Notice {
     /// The member's short name.
     pub name: u32,
-    /// The incarnation under which it is alive.
+    /// The incarnation in which the member is alive.
     pub incarnation: u64,
 }
 
@@ -291,8 +297,10 @@ impl Item<'_> for NodeId {
     }
 }
 
-/// Hashes of the member table in 2^`log_buckets` buckets: `log_buckets` (1 byte, at most 8), then 3 bytes for each
-/// bucket, the lowest of the sum of [`super::ClusterKey::member`] over its live members.
+/// A digest of the member table, with one hash for each of 2^`log_buckets` buckets.
+///
+/// Encoding: `log_buckets` (1 byte, at most 8), then for each bucket the low 3 bytes of the sum of
+/// [`super::ClusterKey::member`] over its live members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TableDigest<'a> {
     /// The binary logarithm of the number of buckets, 0 to 8.
@@ -316,15 +324,16 @@ impl<'a> TableDigest<'a> {
     }
 }
 
-/// All live members of the sender's table with a [`super::ClusterKey::position`] in a range: a flag (1 byte: 1 asks for
-/// newer records), first and last position (4 bytes each), records.
+/// The records of all live members whose [`super::ClusterKey::position`] is within a range.
+///
+/// Encoding: `answer` (1 byte), first and last position (4 bytes each), records.
 #[derive(Clone, Copy, Debug)]
 pub struct TablePage<'a, P> {
-    /// Whether the receiver should answer with the records that it knows better.
+    /// Whether the receiver should respond with its records that are newer than those in the page, or missing from it.
     pub answer: bool,
     /// The first position of the range.
     pub first: u32,
-    /// The last position of the range, included.
+    /// The last position of the range, inclusive.
     pub last: u32,
     /// The live members in the range.
     pub records: List<'a, Record<P>>,
@@ -348,17 +357,19 @@ impl<'a, P: Peer> TablePage<'a, P> {
     }
 }
 
-/// A member's metadata, hints and zone: id, generation (varint), version (varint, as in [`Record::profile`]), metadata
-/// (length, at most 512 bytes), hints (length, at most 256 bytes), zone (length, at most 32 bytes).
+/// A member's metadata, transport hints and zone.
+///
+/// Encoding: id, generation (varint), version (varint), and then three length-prefixed fields: metadata (at most 512
+/// bytes), hints (at most 256 bytes) and zone (at most 32 bytes).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Profile<'a> {
-    /// The member that they belong to.
+    /// The member that the profile describes.
     pub member: Identity,
-    /// Their version.
+    /// The profile's version, as in [`Record::profile`].
     pub version: u64,
-    /// The application's bytes.
+    /// Application-defined metadata.
     pub metadata: &'a [u8],
-    /// The transport's bytes.
+    /// Transport-specific data, such as additional addresses.
     pub hints: &'a [u8],
     /// The name of the member's zone, or empty.
     pub zone: &'a [u8],

@@ -1,4 +1,4 @@
-//! Encoding of a broadcast message.
+//! Wire encoding of a broadcast message.
 //!
 //! ```text
 //! origin | sequence | flags 1 | age 2?
@@ -12,65 +12,69 @@ use super::broadcast::{ShortId, TopicHash};
 use super::codec::{DecodeError, Item, NoSpace, Reader};
 use crate::identity::Identity;
 
-/// The urgency of a message.
+/// The priority class of a broadcast message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
-    /// The message also takes links outside the tree at once. This is faster and costs more copies.
+    /// The message is also pushed immediately over links outside the tree, which lowers latency but sends more
+    /// duplicates.
     Urgent,
-    /// The message follows the tree.
+    /// The message is forwarded along the broadcast tree.
     #[default]
     Normal,
-    /// The message follows the tree when no others are queued for the link.
+    /// The message is forwarded along the tree only when no other messages are queued for the link.
     Bulk,
 }
 
 impl Class {
-    /// All classes, the most urgent first.
+    /// All classes, from highest to lowest priority.
     pub const ALL: [Self; 3] = [Self::Urgent, Self::Normal, Self::Bulk];
 }
 
-/// The bits of the flags that hold the class.
+/// Mask for the class bits in the flags byte.
 const CLASS: u8 = 0x03;
-/// The flag of an ordered message, which is delivered after others.
+/// Flag: the message is ordered, and must be delivered after its dependencies.
 const ORDERED: u8 = 0x04;
-/// The flag of a message whose payload is sent in parts.
+/// Flag: the payload is sent separately in parts.
 const IN_PARTS: u8 = 0x08;
-/// The flag of a withdrawn message, which is no longer delivered.
+/// Flag: the message has been withdrawn and must not be delivered.
 const WITHDRAWN: u8 = 0x10;
-/// The flags of a message whose content is left out.
+/// Flag combination: the content is omitted.
 const LEFT_OUT: u8 = WITHDRAWN | IN_PARTS;
-/// The flag of a message with a key.
+/// Flag: the message has a key.
 const KEYED: u8 = 0x20;
-/// The flag of a message that expires.
+/// Flag: the message has a TTL.
 const EXPIRES: u8 = 0x40;
-/// The flag of a message that has an age.
+/// Flag: the age field is present.
 const AGED: u8 = 0x80;
 
 /// Maximum length of a topic in bytes.
 pub const MAX_TOPIC: usize = 255;
 /// Maximum length of a message's key in bytes.
 pub const MAX_MESSAGE_KEY: usize = 64;
-/// Maximum number of messages of other origins that a message can follow.
+/// Maximum number of messages from other origins that a message can depend on.
 pub const MAX_AFTER: usize = 8;
 
-/// A message: the origin ([`Identity`]: id, generation (varint)), sequence number (varint, from 1), flags (1 byte: the
-/// class, 0 urgent, 1 normal, 2 bulk, and the flags of the fields), age (2 bytes, tenths of a second; flag 128), body.
+/// A broadcast message.
+///
+/// Encoding: origin (id, generation as a varint), sequence number (varint, from 1), flags (1 byte), age (2 bytes, only
+/// with flag 128), body. The low two bits of the flags are the class (0 urgent, 1 normal, 2 bulk), and the others
+/// indicate which fields are present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message<'a, O = Identity> {
-    /// The member that sent the message first.
+    /// The member that published the message.
     pub origin: O,
-    /// The number of the message among those of this generation of the origin.
+    /// The sequence number within this generation of the origin.
     pub sequence: u64,
-    /// The urgency.
+    /// The priority class.
     pub class: Class,
-    /// The age in tenths of a second, or 0 for a message that is just spreading.
+    /// The age in tenths of a second, or 0 for a newly published message.
     pub age: u16,
-    /// The content, or the reason for its absence.
+    /// The content, or the reason why there is none.
     pub body: Body<'a>,
 }
 
-/// A message pushed to a neighbour. It has the short name of the origin (4 bytes, [`super::ClusterKey::short`]) and is
-/// otherwise encoded as [`Message`].
+/// A message pushed to a neighbour. It is encoded like [`Message`], except that the origin is a short name (4 bytes,
+/// [`super::ClusterKey::short`]).
 pub type Pushed<'a> = Message<'a, u32>;
 
 /// The body of a message.
@@ -78,50 +82,57 @@ pub type Pushed<'a> = Message<'a, u32>;
 pub enum Body<'a> {
     /// Content to deliver.
     Content(Content<'a>),
-    /// No content any more (flag 16): the message expired, was replaced or taken back, or takes back another.
+    /// The message has no content (flag 16), because it has expired, been replaced or been cancelled, or because it
+    /// cancels another message.
     Withdrawn {
-        /// The distance to the origin's message that this one takes back (varint, below its own number), or 0.
+        /// How many sequence numbers back the cancelled message is, or 0 for none (varint, below this message's
+        /// sequence number).
         back: u64,
     },
-    /// No content here (flags 16 and 8), because the receiver seems not to want the topic. It may request the content.
+    /// The content is omitted (flags 16 and 8), because the receiver does not appear to subscribe to the topic. The
+    /// receiver can still request it.
     LeftOut {
         /// The hash of the topic (4 bytes).
         topic: TopicHash,
     },
 }
 
-/// The content of a message: milliseconds until it expires (varint, below 2^32; flag 64), key (length, 1 to 64 bytes;
-/// flag 32), order (flag 4), hops so far (varint, below 2^32), topic (length, at most 255 bytes), payload (length).
+/// The content of a message.
+///
+/// Encoding: TTL (varint, below 2^32, with flag 64), key (length-prefixed, 1 to 64 bytes, with flag 32), order (with
+/// flag 4), hop count (varint, below 2^32), topic (length-prefixed, at most 255 bytes), payload (length-prefixed).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Content<'a> {
     /// Milliseconds until the message expires, or 0 if it does not.
     pub expires: u32,
-    /// The key. The message replaces older ones of the same origin, topic and key. Empty for none.
+    /// The key, or empty for none. A keyed message replaces older ones with the same origin, topic and key.
     pub key: &'a [u8],
     /// The messages that must be delivered before this one.
     pub order: Option<Order<'a>>,
-    /// Number of hops so far, this packet included.
+    /// Number of hops so far, including this one.
     pub hops: u32,
     /// The topic.
     pub topic: &'a [u8],
-    /// Whether the payload is a [`Manifest`](super::bulk::Manifest) in place of the application's bytes.
+    /// Whether the payload is a [`Manifest`](super::bulk::Manifest) instead of the application's data.
     pub in_parts: bool,
-    /// The application's bytes.
+    /// The application's payload.
     pub payload: &'a [u8],
 }
 
-/// The messages that must be delivered before an ordered one: the distance to the origin's last ordered message
-/// (varint, below the message's own number; 0: none), and messages of other origins (length, at most 8 [`ShortId`]s).
+/// The dependencies of an ordered message, which must be delivered before it.
+///
+/// Encoding: `previous` (varint, below the message's sequence number), then a length-prefixed list of at most 8
+/// [`ShortId`]s.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Order<'a> {
-    /// The distance to the origin's last ordered message, or 0 if there was none.
+    /// How many sequence numbers back the origin's previous ordered message is, or 0 if there is none.
     pub previous: u64,
     /// Short ids of other messages, 4 bytes each, at most [`MAX_AFTER`].
     pub after: &'a [u8],
 }
 
 impl Order<'_> {
-    /// The messages of other origins.
+    /// Returns the dependencies on messages from other origins.
     pub fn after(&self) -> impl Iterator<Item = ShortId> {
         self.after.chunks_exact(4).map(|id| ShortId(id.iter().fold(0, |id, byte| id << 8 | u32::from(*byte))))
     }
@@ -134,7 +145,7 @@ impl<'a, O> Message<'a, O> {
         Self { origin, sequence, class, age: 0, body: Body::Content(content) }
     }
 
-    /// The payload, or nothing if the message was withdrawn or its content is left out.
+    /// Returns the payload, which is empty if the message was withdrawn or its content was omitted.
     pub fn payload(&self) -> &'a [u8] {
         match self.body {
             Body::Content(content) => content.payload,
@@ -142,7 +153,7 @@ impl<'a, O> Message<'a, O> {
         }
     }
 
-    /// Reads everything but the origin.
+    /// Decodes the fields that follow the origin.
     pub(super) fn read_of(origin: O, reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let sequence = sequence(reader)?;
         let flags = reader.u8()?;
@@ -240,18 +251,18 @@ fn u32_varint(reader: &mut Reader<'_>) -> Result<u32, DecodeError> {
     u32::try_from(reader.varint()?).map_err(|_| DecodeError::OutOfRange)
 }
 
-/// Reads the distance to a lower number than `sequence`, which must be 1 or higher.
+/// Reads a backward offset from `sequence`. The resulting sequence number must be at least 1.
 fn below(sequence: u64, reader: &mut Reader<'_>) -> Result<u64, DecodeError> {
     let back = reader.varint()?;
     if back < sequence { Ok(back) } else { Err(DecodeError::OutOfRange) }
 }
 
-/// Rejects zero: an absent value is not written.
+/// Rejects zero, because the canonical encoding omits the field in that case.
 fn not_zero<T: Default + PartialEq>(value: T) -> Result<T, DecodeError> {
     if value == T::default() { Err(DecodeError::NonCanonical) } else { Ok(value) }
 }
 
-/// A sequence number.
+/// Reads a sequence number, which must not be zero.
 pub(super) fn sequence(reader: &mut Reader<'_>) -> Result<u64, DecodeError> {
     match reader.varint()? {
         0 => Err(DecodeError::OutOfRange),

@@ -1,5 +1,8 @@
-//! Wire format, version 1. `docs/wire-format.md` is the specification, and this module implements it. It is public for
-//! tools that inspect packets, such as simulators, fuzzers and dissectors.
+//! Version 1 of the wire format, as specified in `docs/wire-format.md`. The module is public for tools that inspect
+//! packets, such as simulators, fuzzers and dissectors.
+//!
+//! A packet is a header followed by tagged *sections*, so that several protocols can share it. To save space, members
+//! are often identified by their *short name*, a 4-byte hash of their id and generation.
 //!
 //! ```text
 //! +---------+----------+-------------------------------+---------+-----+-----------+
@@ -51,27 +54,28 @@ pub use writer::Writer;
 
 use crate::peer::Peer;
 
-/// Reads a section that consists of one address.
+/// Decodes a section body that consists of a single address.
 pub(crate) fn read_peer<P: Peer>(body: &[u8]) -> Option<P> {
     let mut reader = Reader::plain(body);
     reader.peer().ok().filter(|_| reader.is_empty())
 }
 
-/// The version of the wire format: the high half of a packet's first byte.
+/// The wire format version, stored in the high four bits of a packet's first byte.
 pub const VERSION: u8 = 1;
-/// Flag in the first byte: the sender is written in full.
+/// Flag in the first byte: the header has the sender's full id and generation instead of its short name.
 pub const FLAG_FULL: u8 = 1;
-/// Flag in the first byte: the packet is sealed, and has another header. A node without keys drops it.
+/// Flag in the first byte: the packet is sealed (encrypted and authenticated) and uses a different header. A node
+/// without keys drops it.
 pub const FLAG_SEALED: u8 = 2;
-/// Flag in the first byte: the sender accepts frames, packets longer than a datagram, over a stream lane.
+/// Flag in the first byte: the sender accepts frames (packets larger than a datagram) over a stream transport.
 pub const FLAG_FRAMES: u8 = 4;
-/// Flag in the first byte of a sealed packet: only one generation of one member can open it.
+/// Flag in the first byte of a sealed packet: only one generation of one member can decrypt it.
 pub const FLAG_ADDRESSED: u8 = 8;
 
 /// Section tags.
 pub mod tag {
-    /// Whether sections with this tag ask a question or answer one. A packet has at most one of them, so that one
-    /// datagram never causes many answers.
+    /// Whether this tag denotes a request or a response. A packet may contain at most one such section, so that a
+    /// single datagram cannot trigger many responses.
     pub const fn is_conversation(tag: u8) -> bool {
         matches!(
             tag,
@@ -91,35 +95,36 @@ pub mod tag {
         )
     }
 
-    /// A probe: [`super::membership::Ping`].
+    /// A failure detection probe: [`super::membership::Ping`].
     pub const PING: u8 = 1;
-    /// The answer to a probe: [`super::membership::Probe`].
+    /// The response to a ping: [`super::membership::Probe`].
     pub const ACK: u8 = 2;
     /// Asks the receiver to probe another member: [`super::membership::PingRequest`].
     pub const PING_REQUEST: u8 = 3;
-    /// Whether the other member answered: [`super::membership::PingReply`].
+    /// The result of an indirect probe: [`super::membership::PingReply`].
     pub const PING_REPLY: u8 = 4;
-    /// Asks to join: [`super::membership::Join`].
+    /// A join request: [`super::membership::Join`].
     pub const JOIN: u8 = 5;
-    /// Asks a joiner to prove its address: 8 bytes to repeat.
+    /// Challenges a joiner to prove its address by echoing these 8 bytes.
     pub const COOKIE: u8 = 6;
-    /// Admits a joiner: the number of live members, and the joiner's generation.
+    /// Accepts a join request, with the number of live members and the joiner's generation.
     pub const WELCOME: u8 = 7;
-    /// The receiver's short name is not known to the sender; empty.
+    /// Asks for the receiver's full identity, because the sender cannot resolve its short name. The body is empty.
     pub const WHO_ARE_YOU: u8 = 8;
-    /// Updates of member records: [`super::membership::Record`]s.
+    /// Gossiped membership updates: [`super::membership::Record`]s.
     pub const UPDATES: u8 = 9;
     /// Hashes of the member table's buckets: [`super::membership::TableDigest`].
     pub const TABLE_DIGEST: u8 = 10;
     /// All records in a range of the table: [`super::membership::TablePage`].
     pub const TABLE_PAGE: u8 = 11;
-    /// Requests metadata, hints and zones: ids.
+    /// Requests the metadata, hints and zones of the members with the listed ids.
     pub const PROFILE_REQUEST: u8 = 12;
     /// A member's metadata, hints and zone: [`super::membership::Profile`].
     pub const PROFILE: u8 = 13;
-    /// A member did not answer the sender: [`super::membership::Suspicion`].
+    /// Reports that a member did not respond to the sender's probe: [`super::membership::Suspicion`].
     pub const SUSPICION: u8 = 14;
-    /// A suspected member answered the sender, or is the sender: its identity.
+    /// Cancels a suspicion, because the suspect has responded to the sender or is the sender. The body is the suspect's
+    /// identity.
     pub const VETO: u8 = 15;
     /// Broadcast messages: [`super::broadcast::Message`]s.
     pub const MESSAGES: u8 = 16;
@@ -127,70 +132,71 @@ pub mod tag {
     pub const MESSAGE_DIGEST: u8 = 17;
     /// Requests messages: [`super::broadcast::Wanted`]s.
     pub const MESSAGE_PULL: u8 = 18;
-    /// Measures the path to a member, or requests, accepts and gives up a link of the overlay:
-    /// [`LinkSection`](super::overlay::LinkSection).
+    /// Measures, requests, accepts or closes an overlay link: [`LinkSection`](super::overlay::LinkSection).
     pub const LINK: u8 = 19;
-    /// The sender's path to the root of the tree, for a neighbour: [`Advert`](super::overlay::Advert).
+    /// Advertises the sender's route to the tree root to a neighbour: [`Advert`](super::overlay::Advert).
     pub const TREE_ADVERT: u8 = 20;
     /// Messages pushed along a link: a list of [`Pushed`](super::broadcast::Pushed).
     pub const PUSH: u8 = 21;
     /// Acknowledges pushed messages: a list of [`ShortId`](super::broadcast::ShortId).
     pub const PUSH_ACK: u8 = 22;
-    /// Like `PUSH_ACK`, for messages that the sender had before, over a link that is not in its tree.
+    /// Like `PUSH_ACK`, but for duplicates that arrived over a link outside the sender's tree.
     pub const PRUNE: u8 = 23;
     /// Announces messages over a link: a list of [`ShortId`](super::broadcast::ShortId).
     pub const IHAVE: u8 = 24;
     /// Requests announced messages from a neighbour.
     pub const GRAFT: u8 = 25;
-    /// Like `IHAVE`, but asks for an answer: `PUSH_ACK` or `GRAFT`.
+    /// Like `IHAVE`, but requires a response: `PUSH_ACK` or `GRAFT`.
     pub const ASK: u8 = 26;
-    /// Like `GRAFT`, for messages whose origin's short name is unknown. The answer is `MESSAGES`.
+    /// Like `GRAFT`, but for messages whose origin's short name the sender cannot resolve. The response is `MESSAGES`.
     pub const GRAFT_NAMED: u8 = 27;
-    /// Fingerprint of the messages that the sender holds: the XOR of their short ids, 4 bytes. It is sent with probes.
+    /// A 4-byte fingerprint of the sender's cached messages: the XOR of their short ids. It is piggybacked on probes.
     pub const MESSAGE_FINGERPRINT: u8 = 28;
-    /// Like `MESSAGE_DIGEST`, but asks for one in return.
+    /// Like `MESSAGE_DIGEST`, but also requests the receiver's digest.
     pub const MESSAGE_COMPARE: u8 = 29;
-    /// Messages that the sender received in the last four seconds: a list of [`ShortId`](super::broadcast::ShortId),
-    /// possibly empty. The answer is `MESSAGES` with others of that time.
+    /// The messages that the sender received in the last four seconds: a possibly empty list of
+    /// [`ShortId`](super::broadcast::ShortId). The response is `MESSAGES` with any others from that period.
     pub const MESSAGE_RECENT: u8 = 30;
-    /// Asks whether a member has certain messages, or answers that: [`super::broadcast::Receipt`].
+    /// A query whether a member has certain messages, or its response: [`super::broadcast::Receipt`].
     pub const MESSAGE_RECEIPT: u8 = 31;
     /// New entries of the key-value map: [`super::kv::Entry`]s.
     pub const KV_ENTRIES: u8 = 32;
-    /// Fingerprint of the sender's entries and of the versions that it has seen: 8 bytes.
+    /// An 8-byte fingerprint of the sender's entries and of the versions that it has seen.
     pub const KV_SUMMARY: u8 = 33;
     /// Versions that the sender has seen: [`super::kv::ContextPage`].
     pub const KV_CONTEXT: u8 = 34;
-    /// A writer's surviving entries between two versions: [`super::kv::Delta`].
+    /// A writer's current entries within a range of versions: [`super::kv::Delta`].
     pub const KV_DELTA: u8 = 35;
-    /// Asks how much of a writer was seen, or answers that: [`super::kv::Receipt`].
+    /// A query for the writes seen from one writer, or its response: [`super::kv::Receipt`].
     pub const KV_RECEIPT: u8 = 36;
-    /// A question of a comparison that finds the keys in which two members differ. The answer is `KV_ANSWER`.
+    /// A set reconciliation request, used to find the keys on which two members differ. The response is `KV_ANSWER`.
     pub const KV_QUESTION: u8 = 50;
-    /// The answer to a `KV_QUESTION`.
+    /// The response to `KV_QUESTION`.
     pub const KV_ANSWER: u8 = 51;
-    /// Requests entries. The answer is `KV_STATES`.
+    /// Requests entries. The response is `KV_STATES`.
     pub const KV_WANTS: u8 = 52;
-    /// The sender's state of keys in which the two members differ: [`super::kv::States`].
+    /// The sender's state for the keys on which the two members differ: [`super::kv::States`].
     pub const KV_STATES: u8 = 53;
-    /// A part of a key's state, or only its length: [`super::kv::Part`].
+    /// One part of a large key state, or an announcement of its length: [`super::kv::Part`].
     pub const KV_PART: u8 = 54;
     /// Requests parts of a key's state: [`super::kv::Fetch`].
     pub const KV_FETCH: u8 = 55;
-    /// How many writes of the key-value store the sender has seen, and which members lack some:
-    /// [`super::progress::Progress`]. It is sent with probes while writes are made.
+    /// The number of key-value writes that the sender has seen, and the members that are lagging:
+    /// [`super::progress::Progress`]. It is piggybacked on probes while there are writes.
     pub const PROGRESS: u8 = 56;
-    /// An estimate of the average of an aggregate. The answer is `AVERAGE_ANSWER`.
+    /// The sender's estimate of an aggregate's average. The response is `AVERAGE_ANSWER`.
     pub const AVERAGE_ASK: u8 = 57;
-    /// The total that the sender has given to the receiver while both averaged an aggregate.
+    /// The cumulative amount that the sender has transferred to the receiver while averaging an aggregate.
     pub const AVERAGE_ANSWER: u8 = 58;
-    /// Empty. It comes before `KV_SUMMARY` while the sender joins, and may lack the keys of its cluster.
+    /// An empty marker that precedes `KV_SUMMARY` while the sender is joining and may not have the cluster's keys yet.
     pub const KV_JOINING: u8 = 59;
-    /// Empty. It comes before `KV_SUMMARY` while the sender has seen writes whose end it cannot prove.
+    /// An empty marker that precedes `KV_SUMMARY` while the sender has seen writes that it cannot prove were
+    /// superseded.
     pub const KV_DOUBTING: u8 = 60;
-    /// A question before a member forgets something, or its answer: [`super::kv::inquiry::Inquiry`].
+    /// A query before garbage collection, or its response: [`super::kv::inquiry::Inquiry`].
     pub const KV_INQUIRY: u8 = 61;
-    /// Short ids of the bodies that the sender wants. The answer is `BODY_HAVE`, repeated for a while on changes.
+    /// The short ids of the large payloads (bodies) that the sender wants. The response is `BODY_HAVE`, which is resent
+    /// for a while as more parts arrive.
     pub const BODY_WANT: u8 = 40;
     /// Parts of a body that the sender has: [`super::bulk::Have`].
     pub const BODY_HAVE: u8 = 41;
@@ -198,68 +204,72 @@ pub mod tag {
     pub const BODY_GET: u8 = 42;
     /// A part of a body: [`super::bulk::Part`].
     pub const BODY_PART: u8 = 43;
-    /// Confirms bodies to a neighbour, or asks for that: a kind (1 byte), then short ids.
+    /// Confirms bodies to a neighbour, or requests confirmation: a kind (1 byte), then short ids.
     pub const BODY_STATUS: u8 = 44;
-    /// Orders runs of parts from a neighbour. The answers are `BODY_SPAN`s in frames.
+    /// Requests ranges of parts from a neighbour, which responds with `BODY_SPAN`s over the stream lane.
     pub const BODY_ORDER: u8 = 45;
-    /// Consecutive parts of a body, or the refusal of an order.
+    /// Consecutive parts of a body, or the rejection of a `BODY_ORDER`.
     pub const BODY_SPAN: u8 = 46;
-    /// A direct message has arrived, and waits for the disk: [`super::direct::Held`].
+    /// Reports that a direct message has arrived and is waiting for a disk write: [`super::direct::Held`].
     pub const DIRECT_HELD: u8 = 47;
     /// A direct message: [`super::direct::Message`].
     pub const DIRECT: u8 = 48;
-    /// Acknowledges or refuses direct messages: [`super::direct::Answers`].
+    /// Acknowledges or rejects direct messages: [`super::direct::Answers`].
     pub const DIRECT_ACK: u8 = 49;
     /// The sender's network coordinate: [`super::membership::Coordinate`].
     pub const COORDINATE: u8 = 64;
     /// Short announcements of live members: [`super::membership::Notice`]s.
     pub const NOTICES: u8 = 65;
-    /// Requests the records of members: short names, 4 bytes each.
+    /// Requests member records by short name (4 bytes each).
     pub const RECORD_REQUEST: u8 = 66;
-    /// The sender's cluster: a flag (1 byte: 1 if the sender's application named the receiver as a contact) and its
-    /// identity (8 bytes, 0: none). It precedes a JOIN and a WELCOME, and some pings.
+    /// Identifies the sender's cluster: a flag (1 byte, 1 if the sender's application configured the receiver as a
+    /// contact) and the cluster id (8 bytes, 0 for none). It precedes JOIN, WELCOME and some pings.
     pub const CLUSTER: u8 = 67;
-    /// The address at which a joiner is seen: length (1 byte), address. It is sent with a WELCOME.
+    /// The joiner's source address as observed by the sender, with a 1-byte length prefix. It accompanies WELCOME.
     pub const SEEN_AT: u8 = 68;
-    /// Zeros that make a ping as long as a datagram may be.
+    /// Zero bytes that pad a ping to the maximum datagram size.
     pub const PADDING: u8 = 69;
-    /// The first byte of the id of the highest line in the sender's keyring, 0 for `unsealed`. It is sent in packets that
-    /// go by another line.
+    /// The first byte of the key id of the highest entry in the sender's keyring, or 0 for `unsealed`. It is included
+    /// in packets that use a different entry.
     pub const KEY: u8 = 70;
-    /// The highest number that the sender has had in a sealed packet from the receiver: 8 bytes. It is sent with
-    /// WHO_ARE_YOU.
+    /// The highest packet number (8 bytes) that the sender has received in a sealed packet from the receiver. It
+    /// accompanies WHO_ARE_YOU.
     pub const SEEN: u8 = 71;
-    /// Signatures of the records and profiles in this packet, the first ones last. It is read from its end: the number
-    /// of signatures (1 byte, 0 to 2), then before it each signature (64 bytes) after its public key (32 bytes).
+    /// The signatures of this packet's records and profiles, in reverse order. The section is read backwards: each item
+    /// has a signature count (1 byte, 0 to 2), preceded by that many pairs of public key (32 bytes) and signature (64
+    /// bytes).
     pub const SIGNATURES: u8 = 72;
-    /// The sender has the key that it shares with the receiver alone, and asks the receiver to use it; empty.
+    /// Announces that the sender has derived its pairwise key with the receiver, and asks the receiver to use it. The
+    /// body is empty.
     pub const PAIR: u8 = 73;
-    /// A packet for another member, which the receiver should pass on: [`super::relay::Carried`].
+    /// A packet that the receiver should forward to another member: [`super::relay::Carried`].
     pub const RELAY: u8 = 80;
-    /// A packet of another member, which the sender passes on: [`super::relay::Carried`].
+    /// A packet that the sender is forwarding for another member: [`super::relay::Carried`].
     pub const RELAYED: u8 = 81;
-    /// Tests a path to a member, or answers a test: [`super::relay::Path`].
+    /// A path probe or its response: [`super::relay::Path`].
     pub const PATH: u8 = 82;
-    /// The sender is not reached at its address: the short name of its best relay, or 0.
+    /// Announces that the sender is unreachable at its advertised address. The body is the short name of its best
+    /// relay, or 0.
     pub const VIA: u8 = 83;
-    /// How far the rumours in this packet have spread: [`super::broadcast::Rumour`]s. If empty, it asks for the
+    /// The gossip counters of the messages in this packet: [`super::broadcast::Rumour`]s. An empty list requests the
     /// receiver's rumours.
     pub const RUMOURS: u8 = 96;
-    /// Topics wanted on the sender's side of a link, or in the answer to this packet:
+    /// The topics wanted on the sender's side of a link, or in the response to this packet:
     /// [`Interests`](super::broadcast::Interests).
     pub const INTERESTS: u8 = 97;
     /// Asks how many of the sender's messages the receiver has.
     pub const FLOW_QUESTION: u8 = 98;
-    /// The answer to `FLOW_QUESTION`. It may request missing messages.
+    /// The response to `FLOW_QUESTION`, which may also request missing messages.
     pub const FLOW_REPORT: u8 = 99;
-    /// One hash of the sender's heads, or one for each bucket. The answer to the latter is `HEADS`.
+    /// A digest of the sequence number ranges (heads) that the sender knows: a single hash, or one per bucket. The
+    /// response to the latter is `HEADS`.
     pub const HEAD_DIGEST: u8 = 100;
-    /// The first and the last message of some origins.
+    /// The first and last sequence numbers of a set of origins.
     pub const HEADS: u8 = 101;
-    /// Chooses the page of the receiver's digest that answers the `MESSAGE_COMPARE` after it.
+    /// Selects the page of its digest that the receiver returns for the following `MESSAGE_COMPARE`.
     pub const MESSAGE_CURSOR: u8 = 102;
-    /// That page.
+    /// The digest page selected by `MESSAGE_CURSOR`.
     pub const MESSAGE_PAGE: u8 = 103;
-    /// The ids that sections refer to. It is the last section, and missing if there are none.
+    /// The list of ids that other sections reference. It is always the last section, and is omitted if empty.
     pub const IDS: u8 = 127;
 }

@@ -1,42 +1,42 @@
-//! Sections of broadcast's overlay and its tree.
+//! Sections that maintain the broadcast overlay (the links between neighbours) and its spanning tree.
 
 use super::Writer;
 use super::codec::{DecodeError, Item, NoSpace, Reader};
 
-/// A message about a link between two members: the kind (1 byte), a token that the answer repeats (2 bytes).
+/// A control message for an overlay link. Encoding: kind (1 byte), token (2 bytes).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LinkSection {
     /// The kind of message.
     pub kind: LinkKind,
-    /// Identifies a question, and the answer to it.
+    /// Matches a response to its request.
     pub token: u16,
 }
 
-/// The kinds of messages about a link.
+/// The kinds of link control message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkKind {
-    /// Measures the round trip. Answered by `Echo`.
+    /// Measures the round-trip time. The response is `Echo`.
     Probe,
-    /// Checks that the link still exists. Answered by `Echo`, or by `Drop` if it does not.
+    /// Checks that the link still exists. The response is `Echo` if it does, and `Drop` otherwise.
     Check,
-    /// The answer to `Probe` and `Check`.
+    /// The response to `Probe` or `Check`.
     Echo,
-    /// Asks the receiver to become a neighbour. Answered by `Accept` or `Refuse`.
+    /// Asks the receiver to become a neighbour. The response is `Accept` or `Refuse`.
     Request,
-    /// Like `Request`, from a member without any neighbour.
+    /// Like `Request`, but sent by a member that has no neighbours.
     Plea,
-    /// The link exists now.
+    /// The link is established.
     Accept,
-    /// There is no room for another link.
+    /// The sender has no capacity for another link.
     Refuse,
-    /// The sender no longer needs the link. Answered by `Drop` if the receiver does not need it either.
+    /// The sender no longer needs the link. The receiver responds with `Drop` if it does not need it either.
     Release,
-    /// There is no link.
+    /// The link is closed or does not exist.
     Drop,
 }
 
 impl LinkKind {
-    /// All kinds, in the order of their numbers on the wire.
+    /// All kinds, indexed by their wire value.
     pub const ALL: [Self; 9] = [
         Self::Probe,
         Self::Check,
@@ -62,22 +62,23 @@ impl Item<'_> for LinkSection {
     }
 }
 
-/// The sender's path to the root of the tree: flags (1 byte: 1 the receiver is its parent, 2 the receiver is its child,
-/// 4 a member below waits for a new round, 8 it has no path), the root's short name (4 bytes), the root's round
-/// (2 bytes, modulo 2^16), the path's length in units of 64 microseconds (varint, below 2^32; 0 if none).
+/// Advertises the sender's route to the root of the broadcast tree.
+///
+/// Encoding: flags (1 byte: 1 `parent`, 2 `child`, 4 `hurry`, 8 no route), the root's short name (4 bytes), the root's
+/// round (2 bytes), distance (varint, below 2^32, 0 if there is no route).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Advert {
     /// Whether the receiver is the sender's parent.
     pub parent: bool,
     /// Whether the receiver is the sender's child.
     pub child: bool,
-    /// Whether a member below waits for a new round.
+    /// Whether a member in the sender's subtree is waiting for the root to start a new round.
     pub hurry: bool,
     /// The root's short name.
     pub root: u32,
-    /// The root's round.
+    /// The root's round number, modulo 2^16.
     pub round: u16,
-    /// The length of the sender's path to the root, or `None` if it has none.
+    /// The distance to the root in units of 64 microseconds, or `None` if the sender has no route.
     pub distance: Option<u32>,
 }
 

@@ -1,4 +1,4 @@
-//! Decoding of whole packets. It borrows from the bytes, and is complete before anything acts on the packet.
+//! Zero-copy packet decoding. The entire packet is validated before any of its sections is processed.
 
 mod raw;
 
@@ -11,17 +11,18 @@ use crate::error::PacketError;
 use crate::identity::{Identity, NodeId};
 use crate::peer::Peer;
 
-/// How a packet names its sender.
+/// How a packet identifies its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sender {
-    /// By its id and generation.
+    /// The sender's id and generation.
     Full(Identity),
-    /// By [`ClusterKey::short`]. Only the receiver's member table can resolve it.
+    /// The sender's [short name](ClusterKey::short), which the receiver resolves through its member table.
     Short(u32),
 }
 
 impl Sender {
-    /// Reads the header of an unchecked packet. Returns `None` if the packet is cut short or of another version.
+    /// Reads the sender without validating the packet. Returns `None` if the packet is truncated, sealed or of another
+    /// version.
     pub fn peek(packet: &[u8]) -> Option<Self> {
         let [first, _, _, _, _, rest @ ..] = packet else { return None };
         (first >> 4 == VERSION && first & FLAG_SEALED == 0)
@@ -39,7 +40,7 @@ impl Sender {
     }
 }
 
-/// A packet that was checked completely.
+/// A fully validated packet.
 #[derive(Clone, Copy, Debug)]
 pub struct Packet<'a> {
     sender: Sender,
@@ -52,22 +53,22 @@ pub struct Packet<'a> {
 /// A section of a packet.
 #[derive(Clone, Copy, Debug)]
 pub enum Section<'a, P> {
-    /// A section of membership.
+    /// A membership section.
     Membership(membership::Section<'a, P>),
-    /// A section of broadcast.
+    /// A broadcast section.
     Broadcast(broadcast::Section<'a>),
-    /// A section about payloads in parts.
+    /// A section for transferring large payloads in parts.
     Bulk(bulk::Section<'a>),
-    /// A section of the key-value map.
+    /// A key-value store section.
     Kv(kv::Section<'a>),
-    /// A section of direct messages.
+    /// A direct message section.
     Direct(direct::Section<'a>),
-    /// A section of a later version of this format, or of a protocol that this build lacks. It is skipped.
+    /// A section that the decoder skips, such as one from a newer release or from a protocol that is not compiled in.
     Unknown(u8, &'a [u8]),
 }
 
 impl<P: Peer> Section<'_, P> {
-    /// Writes the section, tag and length included.
+    /// Writes the section, including its tag and length.
     pub fn write(&self, writer: &mut Writer<'_>) -> Result<(), NoSpace> {
         match self {
             Self::Membership(section) => writer.section(section.tag(), |w| section.write(w)),
@@ -81,7 +82,7 @@ impl<P: Peer> Section<'_, P> {
 }
 
 impl<'a> Packet<'a> {
-    /// Checks a packet from its first byte to its last.
+    /// Decodes and validates an entire packet.
     pub fn decode<P: Peer>(key: &ClusterKey, bytes: &'a [u8]) -> Result<Self, PacketError> {
         let malformed = PacketError::Malformed;
         let [first, c0, c1, c2, c3, rest @ ..] = bytes else { return Err(malformed(DecodeError::Truncated)) };
@@ -100,13 +101,13 @@ impl<'a> Packet<'a> {
         Self::decode_sections::<P>(*first, rest).map_err(malformed)
     }
 
-    /// Checks a packet from its sender on.
+    /// Validates the part of a packet that starts at the sender field.
     pub(crate) fn decode_sections<P: Peer>(flags: u8, bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::plain(bytes);
         let sender = Sender::read(flags, &mut reader)?;
         let (sections, listed, plain) = split_ids(reader)?;
         let mut packet = Self { sender, takes_frames: flags & FLAG_FRAMES != 0, is_detoured: false, sections, listed };
-        // Most probes have only plain sections and no ids, and are fully checked by now.
+        // Most probes have only fixed-size sections and no id list, so they need no further validation.
         if !plain || !listed.is_empty() {
             packet.check_sections::<P>()?;
         }
@@ -139,7 +140,7 @@ impl<'a> Packet<'a> {
             }
             reader = body.over(reader.rest());
         }
-        // References in a section of a later version cannot be counted.
+        // Id references in unknown sections cannot be counted.
         if !unknown && referred != ids.len() {
             return Err(DecodeError::IdReference);
         }
@@ -151,25 +152,25 @@ impl<'a> Packet<'a> {
         self.takes_frames
     }
 
-    /// How the packet names its sender.
+    /// Returns the sender as given in the header.
     pub fn sender(&self) -> Sender {
         self.sender
     }
 
-    /// The sections in their order, decoded as they are returned. `sender` is the id that reference 0 stands for.
+    /// Returns an iterator that decodes the sections lazily, in packet order. Id reference 0 resolves to `sender`.
     pub fn sections<P: Peer>(&self, sender: NodeId) -> impl Iterator<Item = Section<'a, P>> + use<'a, P> {
         let reader = Reader::checked(&[], self.ids(sender));
         self.bodies().map_while(move |(tag, body)| read_section(tag, &mut reader.over(body)).ok())
     }
 
-    /// The tags and bodies of the sections.
+    /// Returns the tag and raw body of each section.
     #[inline]
     fn bodies(&self) -> impl Iterator<Item = (u8, &'a [u8])> + use<'a> {
         let mut reader = Reader::plain(self.sections);
         core::iter::from_fn(move || next_section(&mut reader).ok())
     }
 
-    /// The body of the first section with a tag.
+    /// Returns the body of the first section with this tag.
     pub(crate) fn find(&self, tag: u8) -> Option<&'a [u8]> {
         self.find_any(&[tag]).map(|(_, body)| body)
     }
@@ -179,7 +180,7 @@ impl<'a> Packet<'a> {
         self.bodies().find(|(of, _)| tags.contains(of))
     }
 
-    /// Whether the packet has a section of [`super::relay`].
+    /// Whether the packet contains a [relay](super::relay) section.
     pub(crate) fn is_detoured(&self) -> bool {
         self.is_detoured
     }
@@ -189,8 +190,8 @@ impl<'a> Packet<'a> {
     }
 }
 
-/// Splits the sections from the list of ids, if the last section is one. The flag says whether all sections are
-/// [`PLAIN`] and at most one is a conversation, so that nothing is left to check.
+/// Separates the sections from the trailing id list, if there is one. The returned flag is true if all sections are
+/// [`PLAIN`] and at most one is a request or response, in which case they need no further validation.
 fn split_ids(reader: Reader<'_>) -> Result<(&[u8], &[u8], bool), DecodeError> {
     let all = reader.rest();
     let mut reader = reader;
@@ -210,12 +211,12 @@ fn split_ids(reader: Reader<'_>) -> Result<(&[u8], &[u8], bool), DecodeError> {
     Ok((all, &[], plain))
 }
 
-/// Sections for which any bytes of this length are a valid body.
+/// The tags and lengths of fixed-size sections for which every bit pattern is valid.
 const PLAIN: [(u8, usize); 5] =
     [(tag::PING, 10), (tag::ACK, 8), (tag::MESSAGE_FINGERPRINT, 4), (tag::KV_SUMMARY, 8), (tag::COORDINATE, 8)];
 
-/// An id that is not in the list. It stands for a short sender's id, which only the receiver's table knows. Comparisons
-/// with it give the same results as with the real one.
+/// Returns an id that is not in the list, as a placeholder for a sender that is identified only by its short name.
+/// Validation only compares ids, so the placeholder gives the same results as the real one.
 fn stand_in(listed: &[u8]) -> NodeId {
     let mut id = 0_u128;
     while listed.chunks_exact(16).any(|other| other == id.to_be_bytes()) {
@@ -224,7 +225,8 @@ fn stand_in(listed: &[u8]) -> NodeId {
     NodeId::from_bytes(id.to_be_bytes())
 }
 
-/// Checks that every id is listed once, and the sender's not at all. The writer made as many comparisons.
+/// Verifies that the list has no duplicates and omits the sender. This is quadratic, but costs no more than writing the
+/// list did.
 fn check_ids(ids: Ids<'_>) -> Result<(), DecodeError> {
     for at in (0..ids.listed.len()).step_by(16) {
         let (before, id) = (&ids.listed[..at], &ids.listed[at..at + 16]);
@@ -240,7 +242,7 @@ fn next_section<'a>(reader: &mut Reader<'a>) -> Result<(u8, &'a [u8]), DecodeErr
     Ok((reader.u8()?, reader.blob(usize::MAX)?))
 }
 
-/// Reads one section. Sections of protocols that this build lacks count as unknown.
+/// Decodes one section. Sections of protocols that are not compiled in are returned as unknown.
 #[cfg_attr(feature = "fast", inline(always))]
 #[cfg_attr(not(feature = "fast"), inline(never))]
 fn read_section<'a, P: Peer>(tag: u8, body: &mut Reader<'a>) -> Result<Section<'a, P>, DecodeError> {
@@ -266,8 +268,7 @@ fn read_section<'a, P: Peer>(tag: u8, body: &mut Reader<'a>) -> Result<Section<'
     Ok(section.unwrap_or_else(|| Section::Unknown(tag, body.rest())))
 }
 
-/// The sections of a packet by tag and size, tag and length included, without their content. Invalid and sealed packets
-/// have none.
+/// Returns the tag and encoded size of each section, including its header. Invalid and sealed packets yield nothing.
 pub fn section_sizes(packet: &[u8]) -> impl Iterator<Item = (u8, usize)> + '_ {
     let mut reader = Reader::plain(packet.get(5..).unwrap_or(&[]));
     let full = packet.first().is_some_and(|first| first & FLAG_FULL != 0);
@@ -292,7 +293,7 @@ mod tests {
 
     const SENDER: Identity = Identity { id: NodeId::from_bytes([7; 16]), generation: 1 };
 
-    /// A packet with these bytes after its header, and a valid checksum.
+    /// Builds a packet with a valid header and checksum, followed by `bytes`.
     fn packet(full: bool, bytes: &[u8]) -> Vec<u8> {
         let (key, mut ids, mut buf) = (ClusterKey::new(""), Vec::new(), vec![0; 600]);
         let mut writer = Writer::new(&mut buf, &mut ids, &key, SENDER, full).unwrap();

@@ -1,4 +1,4 @@
-//! Sections with which a member reads the whole digest of another one, a page at a time.
+//! Sections for paging through another member's digest of cached broadcast messages.
 
 use super::Writer;
 use super::broadcast::Announcement;
@@ -9,9 +9,9 @@ use crate::identity::Identity;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Cursor {
-    /// The page repeats it.
+    /// A token that the page echoes.
     pub token: u8,
-    /// The lowest origin that the page may list. `None` asks for the first page.
+    /// The lowest origin to include in the page, or `None` to request the first page.
     pub start: Option<Identity>,
 }
 
@@ -37,9 +37,10 @@ impl Cursor {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Page<'a> {
-    /// The token of the cursor.
+    /// The token from the cursor.
     pub token: u8,
-    /// The digest has at least this many entries from the cursor on. If the page lists fewer, another one follows.
+    /// A lower bound on the number of digest entries from the cursor onwards. If the page has fewer, there is another
+    /// page.
     pub remaining: u8,
     entries: List<'a, Entry>,
 }
@@ -54,7 +55,7 @@ impl<'a> Page<'a> {
         Ok(Self { token: reader.u8()?, remaining: reader.u8()?, entries: List::read(reader)? })
     }
 
-    /// The messages that the sender holds, in the order of their origins.
+    /// Returns the ranges of messages that the sender has cached, sorted by origin.
     pub fn entries(&self) -> impl Iterator<Item = Announcement> + use<'a> {
         self.entries.iter().map(|entry| entry.0)
     }
@@ -72,7 +73,8 @@ impl<'a> Page<'a> {
     }
 }
 
-/// An announcement whose id is no reference, because the section is read apart from its packet.
+/// An announcement with an inline id instead of a reference, because this section is decoded without the packet's id
+/// list.
 #[derive(Clone, Copy, Debug)]
 struct Entry(Announcement);
 

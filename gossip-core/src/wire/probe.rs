@@ -1,22 +1,22 @@
-//! Sections of failure detection: pings, their answers, and suspicions.
+//! Sections for failure detection: pings, acks, indirect probes and suspicions.
 
 use super::Writer;
 use super::codec::{DecodeError, Item, NoSpace, Reader};
 use crate::identity::{Identity, NodeId};
 
-/// A ping: the fields of [`Probe`], and a promise of the sender's next ping (2 bytes).
+/// A ping. Encoding: the fields of [`Probe`], then `promise` (2 bytes).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ping {
-    /// The fields that a ping has in common with its answer.
+    /// The fields common to pings and acks.
     pub probe: Probe,
-    /// The time within which the sender pings the receiver again, in hundredths of a second. 0 promises nothing, and
-    /// [`Ping::DEAF`] says that the sender does not hear the receiver.
+    /// The time until the sender's next ping to this receiver, in hundredths of a second. It is 0 if none is scheduled,
+    /// or [`Ping::DEAF`] if the sender is not receiving from the receiver.
     pub promise: u16,
 }
 
 impl Ping {
-    /// Value of `promise` of a sender that hears nobody, or lists the receiver as down. Its ping does not show that the
-    /// two reach each other.
+    /// The `promise` of a sender that receives no packets at all, or considers the receiver down. Such a ping is no
+    /// evidence of two-way connectivity.
     pub const DEAF: u16 = u16::MAX;
 }
 
@@ -32,12 +32,12 @@ impl Item<'_> for Ping {
     }
 }
 
-/// The fields of every ping and its answer: number (4 bytes), fingerprint of the sender's member table (4 bytes).
+/// The fields common to pings and acks. Encoding: ping number (4 bytes), member table fingerprint (4 bytes).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Probe {
-    /// The ping's number, drawn at random so that an outsider cannot answer it.
+    /// The ping number, which is random so that an off-path attacker cannot forge the ack.
     pub number: u32,
-    /// The low half of the sum of [`super::ClusterKey::member`] over the sender's live members.
+    /// The low 32 bits of the sum of [`super::ClusterKey::member`] over the sender's live members.
     pub fingerprint: u32,
 }
 
@@ -59,10 +59,10 @@ impl Item<'_> for Probe {
     }
 }
 
-/// Asks the receiver to probe another member: number (4 bytes), id.
+/// Asks the receiver to probe another member (SWIM's ping-req). Encoding: request id (4 bytes), target id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PingRequest {
-    /// Repeated in the [`super::tag::PING_REPLY`].
+    /// The request id, which the [`super::tag::PING_REPLY`] echoes.
     pub number: u32,
     /// The member to probe.
     pub target: NodeId,
@@ -79,12 +79,13 @@ impl Item<'_> for PingRequest {
     }
 }
 
-/// The result of an indirect probe: number of the request (4 bytes), a flag (1 byte).
+/// The result of an indirect probe. Encoding: request id (4 bytes), `answered` (1 byte).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PingReply {
-    /// The number of the [`PingRequest`].
+    /// The id of the [`PingRequest`].
     pub number: u32,
-    /// Whether the target answered. If not, the asker at least learns that this helper is reachable (Lifeguard §IV-A).
+    /// Whether the target responded. A negative reply still shows the requester that its own network works (Lifeguard
+    /// §IV-A).
     pub answered: bool,
 }
 
@@ -99,14 +100,15 @@ impl Item<'_> for PingReply {
     }
 }
 
-/// Reports a member that did not answer the sender: id, generation (varint), age and patience (1 byte each).
+/// Reports that a member did not respond to the sender. Encoding: id, generation (varint), age (1 byte), timeout (1
+/// byte).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Suspicion {
     /// The suspected member.
     pub suspect: Identity,
     /// The time since the first unanswered ping, in tenths of a second.
     pub age: u8,
-    /// How long the suspect may be silent in the sender's view, in tenths of a second.
+    /// The sender's suspicion timeout for this member, in tenths of a second.
     pub patience: u8,
 }
 

@@ -1,14 +1,14 @@
-//! Progress of the key-value store: how many writes a member has seen, and which members lack some.
+//! The section that monitors key-value replication: how many writes a member has seen, and which members are lagging.
 
 use super::Writer;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 
-/// Progress of the sender: the number of writes that it has seen (varint), then any number of [`Lagging`].
+/// The sender's replication progress. Encoding: `seen` (varint), then any number of [`Lagging`] reports.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress<'a> {
     /// Number of writes that the sender has seen.
     pub seen: u64,
-    /// Reports that the sender passes on.
+    /// The lag reports that the sender is gossiping.
     pub reports: List<'a, Lagging>,
 }
 
@@ -20,18 +20,16 @@ impl<'a> Progress<'a> {
     }
 }
 
-/// A member's report that it lacks writes: its short name (4 bytes), the time of the report in Unix seconds, the number
-/// of missing writes, and for how many milliseconds it has lacked the first of them (varints). No writes: it lacks none
-/// any more.
+/// A member's report that it is missing writes. Encoding: short name (4 bytes), then the other fields as varints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lagging {
     /// [`super::ClusterKey::short`] of the member.
     pub member: u32,
-    /// The time of the report. Later ones replace it.
+    /// The time of the report in Unix seconds. Newer reports supersede older ones.
     pub at: u64,
-    /// Number of writes that the member lacks.
+    /// Number of missing writes, or 0 if the member has caught up.
     pub writes: u64,
-    /// How long the member has lacked the first of them.
+    /// How long the first of these writes has been missing, in milliseconds.
     pub millis: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Receipts: the origin of messages asks a member whether it has them.
+//! Delivery receipts, with which a publisher asks a member whether it has received certain messages.
 //!
 //! ```text
 //! 0 | token 2 | short id 4 ...      question
@@ -9,38 +9,38 @@ use super::Writer;
 use super::broadcast::ShortId;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 
-/// Maximum number of messages in a question.
+/// Maximum number of messages in one query.
 pub const MAX_RECEIPT: usize = 64;
 
-/// Asks whether the receiver has messages, or answers that: kind (1 byte), token (2 bytes), and the fields of the kind.
+/// A receipt query or its response. Encoding: kind (1 byte), token (2 bytes), then the fields of that kind.
 #[derive(Clone, Copy, Debug)]
 pub enum Receipt<'a> {
-    /// Kind 0: 1 to [`MAX_RECEIPT`] [`ShortId`]s.
+    /// Kind 0: a query for 1 to [`MAX_RECEIPT`] [`ShortId`]s.
     Question {
-        /// A number that the answer repeats.
+        /// A token that the response echoes.
         token: u16,
-        /// The messages.
+        /// The short ids of the messages.
         ids: List<'a, ShortId>,
     },
-    /// Kind 1: one bit for each message of the question, in the same order, the lowest of the first byte first. It is
-    /// set if the sender has the message.
+    /// Kind 1: a bitmap with one bit per queried message, in query order and least significant bit first. A bit is set
+    /// if the sender has that message.
     Answer {
-        /// The token of the question.
+        /// The token from the query.
         token: u16,
-        /// The bits, in 1 to 8 bytes.
+        /// The bitmap, 1 to 8 bytes long.
         bits: &'a [u8],
     },
 }
 
 impl Receipt<'_> {
-    /// Writes a question.
+    /// Writes a query.
     pub fn ask(token: u16, ids: &[ShortId], writer: &mut Writer<'_>) -> Result<(), NoSpace> {
         writer.u8(0)?;
         writer.bytes(&token.to_be_bytes())?;
         ids.iter().try_for_each(|id| id.write(writer))
     }
 
-    /// Writes the answer to a question of `count` messages. Bit i of `has` is set if the sender has message i.
+    /// Writes the response to a query for `count` messages. Bit `i` of `has` is set if the sender has message `i`.
     pub fn answer(token: u16, count: usize, has: u64, writer: &mut Writer<'_>) -> Result<(), NoSpace> {
         writer.u8(1)?;
         writer.bytes(&token.to_be_bytes())?;

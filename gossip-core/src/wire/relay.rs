@@ -1,33 +1,33 @@
-//! Sections of relays and of the search for paths. Members that do not know them skip them.
+//! Sections for relaying packets and probing network paths. Members without relay support skip them.
 
 use super::Writer;
 use super::codec::{NoSpace, Reader};
 use crate::lane::Lane;
 use crate::peer::Peer;
 
-/// A packet, or a piece of one, inside [`super::tag::RELAY`] or [`super::tag::RELAYED`].
+/// A packet or fragment encapsulated in [`super::tag::RELAY`] or [`super::tag::RELAYED`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Carried<'a> {
-    /// Short name of the receiver in RELAY, and of the sender in RELAYED.
+    /// The short name of the final destination in RELAY, or of the original sender in RELAYED.
     pub other: u32,
-    /// The lane that the packet was made for.
+    /// The lane that the inner packet was built for.
     pub lane: Lane,
-    /// Whether each hop should take datagrams if it can, because frames were lost on this way.
+    /// Whether each hop should prefer datagrams, because frames have been lost on this route.
     pub avoids_streams: bool,
-    /// The place of the bytes, if they are not the whole packet.
+    /// The fragment header, or `None` if `bytes` is a complete packet.
     pub piece: Option<Piece>,
-    /// The bytes.
+    /// The encapsulated packet or fragment.
     pub bytes: &'a [u8],
 }
 
-/// The place of a piece in a packet that was too long for one hop.
+/// The header of one fragment of a packet that was too large for a hop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Piece {
-    /// The same for all pieces of a packet.
+    /// Identifies the packet. All of its fragments have the same number.
     pub number: u16,
-    /// Length of the packet.
+    /// The length of the complete packet in bytes.
     pub total: usize,
-    /// Offset of the piece.
+    /// The fragment's byte offset in the packet.
     pub offset: usize,
 }
 
@@ -66,28 +66,28 @@ impl<'a> Carried<'a> {
     }
 }
 
-/// A test of one path to a member, or the answer to one: see [`super::tag::PATH`].
+/// A path probe or its response; see [`super::tag::PATH`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Path<P> {
-    /// Any of the flags in [`flag`].
+    /// A combination of the flags in [`flag`].
     pub flags: u8,
-    /// A number that the receiver should echo, or 0.
+    /// A token that the receiver should echo, or 0.
     pub token: u32,
-    /// The token that this section answers, or 0.
+    /// The token being echoed, or 0.
     pub echo: u32,
-    /// The address that the packet was sent to. Through a relay it is the address of the tested relay.
+    /// The packet's destination address or, if the probe is relayed, the address of the relay being tested.
     pub addr: P,
 }
 
 /// Flags of [`Path`].
 pub mod flag {
-    /// The member that began the test looks for a relay, or keeps one.
+    /// The member that sent the probe is looking for a relay, or sending a keepalive to one.
     pub const KEEP: u8 = 1;
-    /// The sender relays for others.
+    /// The sender is willing to relay for others.
     pub const SERVES: u8 = 2;
-    /// The sender gets no answers from the receiver.
+    /// The sender is getting no responses from the receiver.
     pub const SEARCH: u8 = 4;
-    /// Datagrams do not pass, so all packets should take this connection.
+    /// Datagrams are blocked, so all packets should use this connection.
     pub const STREAM_ONLY: u8 = 8;
 }
 

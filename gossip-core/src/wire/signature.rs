@@ -1,11 +1,12 @@
-//! SIGNATURES: proofs of the records and profiles in a packet.
+//! The SIGNATURES section, which authenticates the member records and profiles in a packet.
 //!
-//! They stand apart from the records, so that members without key pairs read the records as ever and pass them over.
+//! Signatures are stored separately from the records, so that members without key pairs can decode the records and skip
+//! the signatures.
 
 use super::Writer;
 use super::codec::NoSpace;
 
-/// A signature, and the public key that it belongs to (Ed25519).
+/// An Ed25519 signature and the public key that verifies it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature {
     /// The public key.
@@ -14,25 +15,25 @@ pub struct Signature {
     pub bytes: [u8; 64],
 }
 
-/// Signatures of one record: by its subject, by the member that says that the subject is down or gone, and by the key pair
-/// that admits the subject.
+/// The signatures of one record. Its *subject* is the member that it describes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Signatures {
-    /// The subject's own.
+    /// The subject's own signature.
     pub subject: Option<Signature>,
-    /// The other member's.
+    /// The signature of the member that declared the subject down or left.
     pub verdict: Option<Signature>,
-    /// The subject's pass, see [`KeyPair::admit`](crate::KeyPair::admit).
+    /// The certificate that admits the subject to the cluster; see [`KeyPair::admit`](crate::KeyPair::admit).
     pub pass: Option<Signature>,
 }
 
-/// Length of a signature with its key.
+/// The encoded length of a signature and its public key.
 const LEN: usize = 96;
-/// Added to the number of signatures if a certificate follows them.
+/// Flag in the signature count: a certificate is also present.
 const PASS: u8 = 4;
 
 impl Signatures {
-    /// Takes the signatures of the next record from the end of a section's body. Without a section there are none.
+    /// Removes the next record's signatures from the end of `body` and returns them. An empty body yields no
+    /// signatures.
     pub fn take(body: &mut &[u8]) -> Self {
         let mut signatures = Self::default();
         if let Some((count, rest)) = body.split_last() {
@@ -54,8 +55,8 @@ fn take_one(body: &mut &[u8]) -> Option<Signature> {
 }
 
 impl Writer<'_> {
-    /// Adds the signatures of the record or profile that was just written. The first ones stand last in the section, so
-    /// that they can wait behind the packet until its length is known.
+    /// Adds the signatures of the record or profile that was just written. The section is in reverse order, so that it
+    /// can grow downwards from the end of the buffer until the packet's length is known.
     pub fn sign(&mut self, signatures: &Signatures) -> Result<(), NoSpace> {
         let Signatures { subject, verdict, pass } = signatures;
         let count = [subject, verdict].into_iter().flatten().count() as u8;
@@ -69,7 +70,7 @@ impl Writer<'_> {
 }
 
 impl<'a> super::Packet<'a> {
-    /// The body of the section SIGNATURES, or nothing.
+    /// Returns the body of the SIGNATURES section, or an empty slice if there is none.
     pub fn signatures(&self) -> &'a [u8] {
         self.find(super::tag::SIGNATURES).unwrap_or_default()
     }

@@ -1,30 +1,30 @@
-//! Sections with which neighbours confirm bodies, and send them over the stream lane.
+//! Sections with which broadcast neighbours confirm large payloads (*bodies*) and transfer them over the stream lane.
 
 use super::broadcast::ShortId;
 use super::bulk::MAX_PARTS;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 use super::{Writer, tag};
 
-/// The meaning of a `BODY_STATUS` section.
+/// The kind of a `BODY_STATUS` section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Status {
-    /// The sender confirms bodies. No ids follow.
+    /// The sender supports confirmations. No ids follow.
     Confirms,
-    /// The sender confirms bodies, and takes orders. No ids follow.
+    /// The sender supports confirmations and `BODY_ORDER` requests. No ids follow.
     Supplies,
-    /// The sender waits for the confirmation of these bodies.
+    /// The sender is waiting for these bodies to be confirmed.
     Question,
-    /// The receiver need not keep these bodies for the sender and the members behind it.
+    /// The receiver no longer needs to retain these bodies for the sender or the members downstream of it.
     Confirmed,
-    /// The sender has these bodies, but cannot tell whether all members behind it do.
+    /// The sender has these bodies, but does not know whether all members downstream of it do.
     Doubtful,
 }
 
 impl Status {
     const ALL: [Self; 5] = [Self::Confirms, Self::Supplies, Self::Question, Self::Confirmed, Self::Doubtful];
 
-    /// Writes a section with as many ids as fit, and returns their number.
+    /// Writes a section with as many ids as fit, and returns how many were written.
     pub(crate) fn write(self, ids: &[ShortId], packet: &mut Writer<'_>) -> usize {
         let (mut ids, mut written) = (ids.iter(), 0);
         _ = packet.section(tag::BODY_STATUS, |w| {
@@ -37,10 +37,10 @@ impl Status {
     }
 }
 
-/// Orders consecutive parts: the message's short id (4 bytes), the first part (varint), the number of parts (varint).
+/// A request for consecutive parts. Encoding: the message's short id (4 bytes), `first` (varint), `count` (varint).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Order {
-    /// The message.
+    /// The message's short id.
     pub body: ShortId,
     /// The number of the first part.
     pub first: u32,
@@ -60,20 +60,21 @@ impl Item<'_> for Order {
     }
 }
 
-/// Consecutive parts: the message's short id (4 bytes), the first part (varint), their bytes to the section's end.
-/// Without bytes it refuses the order that goes on at this part.
+/// Consecutive parts of a body. An empty span rejects the remainder of the request, starting at this part.
+///
+/// Encoding: the message's short id (4 bytes), `first` (varint), and the data, which extends to the end of the section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span<'a> {
-    /// The message.
+    /// The message's short id.
     pub body: ShortId,
     /// The number of the first part.
     pub first: u32,
-    /// The bytes of the parts.
+    /// The concatenated data of the parts.
     pub bytes: &'a [u8],
 }
 
 impl Span<'_> {
-    /// Maximum length of the section besides the bytes of the parts.
+    /// Maximum length of the section, excluding the data.
     pub(crate) const OVERHEAD: usize = 11;
 
     pub(crate) fn write(&self, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
@@ -85,7 +86,7 @@ impl Span<'_> {
     }
 }
 
-/// A section between neighbours. One that cannot be read does not spoil its packet.
+/// A section exchanged between neighbours. A decoding error in it does not invalidate the rest of the packet.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Section<'a> {

@@ -1,4 +1,4 @@
-//! Tests of the limits of packets and of their fields.
+//! Tests of the size limits of packets and the value ranges of their fields.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -16,7 +16,7 @@ use crate::identity::{Identity, NodeId};
 const SENDER: Identity = Identity::new(NodeId::from_bytes([7; 16]), 1);
 /// Length of the header with this sender.
 const HEADER: usize = 22;
-/// The tag of no section.
+/// An unassigned section tag.
 const NONE: u8 = 250;
 
 /// Returns a packet of at most `size` bytes.
@@ -29,7 +29,7 @@ fn packet(size: usize, write: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
     buf
 }
 
-/// Returns the bytes of an item, which may name no member but the sender.
+/// Returns the encoding of an item, which must not reference any member except the sender.
 fn bytes(write: impl FnOnce(&mut Writer<'_>) -> Result<(), NoSpace>) -> Vec<u8> {
     packet(2000, |w| write(w).unwrap()).split_off(HEADER)
 }
@@ -39,7 +39,7 @@ fn decoded(tag: u8, body: &[u8]) -> Result<(), PacketError> {
     Packet::decode::<u64>(&ClusterKey::new(""), &packet).map(|_| ())
 }
 
-/// Writes as many items as fit. Each takes room in the section, in the list of ids, and in the signatures.
+/// Writes as many items as fit. Each uses space in the section, the id list and the signatures.
 fn items(size: usize, count: u8) -> (usize, Vec<u8>) {
     let (mut numbers, mut written) = (1..=count, 0);
     let packet = packet(size, |w| {
@@ -61,7 +61,7 @@ fn a_packet_takes_each_item_that_fits_and_no_trace_of_the_next_one() {
     for size in HEADER..whole[10].len() {
         let (count, packet) = items(size, 10);
         assert_eq!(packet, whole[count], "{size}");
-        // A body that may become longer than 127 bytes keeps one more byte for its length.
+        // If the body could exceed 127 bytes, the writer reserves a second byte for its length.
         let kept = usize::from(size > HEADER + 2 + 127);
         assert!(whole[count + 1].len() + kept > size, "{size}");
     }
@@ -172,6 +172,6 @@ fn a_sender_is_read_from_packets_of_this_version_that_are_not_sealed() {
 
 #[test]
 fn all_members_of_a_cluster_compare_maps_by_the_same_secret() {
-    // Computed with the decoder in `docs`.
+    // The expected value was computed with the reference decoder in `docs`.
     assert_eq!(u128::from_be_bytes(ClusterKey::new("demo").index()), 0x7321_eb5d_cf69_a08a_a2fe_fbaa_b2a6_6363);
 }

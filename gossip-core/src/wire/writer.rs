@@ -1,4 +1,4 @@
-//! Writes packets into the caller's slice.
+//! Encodes packets into a buffer supplied by the caller.
 
 use alloc::vec::Vec;
 
@@ -9,7 +9,7 @@ use super::{ClusterKey, FLAG_FRAMES, FLAG_FULL, Sender, VERSION, tag};
 use crate::identity::{Identity, NodeId};
 use crate::peer::Peer;
 
-/// Writes one packet: header, sections, list of ids. Items that do not fit leave no trace.
+/// Encodes one packet: its header, sections and id list. An item that does not fit is rolled back completely.
 #[derive(Debug)]
 pub struct Writer<'b> {
     buf: &'b mut [u8],
@@ -17,18 +17,19 @@ pub struct Writer<'b> {
     limit: usize,
     /// Preferred maximum length. Only the first item may exceed it.
     soft_limit: usize,
-    /// Whether the packet has content.
+    /// Whether any section or item has been written.
     begun: bool,
     sender: NodeId,
     ids: &'b mut Vec<NodeId>,
     /// Number of bytes at the end of `buf` that hold the body of SIGNATURES.
     behind: usize,
-    /// Length of SIGNATURES and of the list of ids in bytes.
+    /// Number of bytes reserved for the SIGNATURES section and the id list.
     kept: usize,
 }
 
 impl<'b> Writer<'b> {
-    /// Starts a packet of at most `buf.len()` bytes. `ids` is scratch memory, so that no packet needs an allocation.
+    /// Starts a packet of at most `buf.len()` bytes. `ids` is a reusable scratch buffer, which avoids an allocation per
+    /// packet.
     pub fn new(
         buf: &'b mut [u8],
         ids: &'b mut Vec<NodeId>,
@@ -40,7 +41,7 @@ impl<'b> Writer<'b> {
         Self::from_sender(buf, ids, sender.id, name)
     }
 
-    /// Like [`Self::new`], for a sender whose name in the packet is already computed.
+    /// Like [`Self::new`], but with a precomputed sender field.
     pub(crate) fn from_sender(
         buf: &'b mut [u8],
         ids: &'b mut Vec<NodeId>,
@@ -63,7 +64,8 @@ impl<'b> Writer<'b> {
         Ok(writer)
     }
 
-    /// Starts a packet that will be sealed: `header` and the sender. A full name follows the upper half of the number.
+    /// Starts a packet that will be encrypted. With the full-sender flag, `header` is followed by the upper half of the
+    /// packet number and the sender's identity.
     #[cfg(feature = "sealed")]
     pub(crate) fn sealed(
         buf: &'b mut [u8],
@@ -84,31 +86,31 @@ impl<'b> Writer<'b> {
         Ok(writer)
     }
 
-    /// Limits the packet to `len` bytes if possible. A single item that is longer goes alone.
+    /// Sets a soft limit of `len` bytes. An item that exceeds it is still written if it is the first in the packet.
     pub(crate) fn keep_below(&mut self, len: usize) {
         self.soft_limit = len;
     }
 
-    /// Sets the header flag that says that the sender accepts frames over a stream lane.
+    /// Sets the header flag which announces that the sender accepts frames over the stream lane.
     pub fn take_frames(&mut self) {
         self.buf[0] |= FLAG_FRAMES;
     }
 
-    /// Bytes written so far, header, signatures and list of ids included.
+    /// Returns the packet's length so far, including the header, signatures and id list.
     #[allow(clippy::len_without_is_empty, reason = "it begins with a header")]
     #[inline]
     pub fn len(&self) -> usize {
         self.at + self.kept
     }
 
-    /// Number of bytes left.
+    /// Returns the remaining capacity in bytes.
     #[inline]
     pub fn room(&self) -> usize {
         let limit = if self.begun { self.limit.min(self.soft_limit) } else { self.limit };
         limit.saturating_sub(self.len())
     }
 
-    /// Runs `write` with at most `share` more bytes.
+    /// Calls `write`, allowing it to add at most `share` bytes.
     pub fn with_share(&mut self, share: usize, write: impl FnOnce(&mut Self)) {
         let limit = self.limit;
         self.limit = limit.min(self.len() + share);
@@ -116,13 +118,13 @@ impl<'b> Writer<'b> {
         self.limit = limit;
     }
 
-    /// Writes a whole section or nothing.
+    /// Writes a section. If it does not fit, nothing is written.
     #[inline]
     pub fn section(&mut self, tag: u8, body: impl FnOnce(&mut Self) -> Result<(), NoSpace>) -> Result<(), NoSpace> {
         if cfg!(feature = "fast") {
             return self.section_of(tag, body);
         }
-        // On a small device all sections share one copy of the code.
+        // Use dynamic dispatch to keep the code small on embedded targets.
         let mut body = Some(body);
         let shared: &mut dyn FnMut(&mut Self) -> _ = &mut |writer| body.take().map_or(Ok(()), |body| body(writer));
         self.section_of(tag, shared)
@@ -142,7 +144,7 @@ impl<'b> Writer<'b> {
         written
     }
 
-    /// Writes a section whose body is short and at hand, or nothing.
+    /// Writes a section with a short, fixed-size body. If it does not fit, nothing is written.
     #[inline]
     pub(crate) fn short_section<const N: usize>(&mut self, tag: u8, body: [u8; N]) -> Result<(), NoSpace> {
         const { assert!(N < 0x80, "its length takes one byte") };
@@ -156,7 +158,7 @@ impl<'b> Writer<'b> {
         Ok(())
     }
 
-    /// Writes a section with as many items of `next` as fit; see [`Self::items`]. Without any item there is no section.
+    /// Writes a section with as many items from `next` as fit; see [`Self::items`]. An empty section is omitted.
     pub fn list(&mut self, tag: u8, mut next: impl FnMut(&mut Self) -> Result<bool, NoSpace>) -> usize {
         self.list_of(tag, &mut next)
     }
@@ -170,13 +172,14 @@ impl<'b> Writer<'b> {
         items
     }
 
-    /// Writes as many items of `next` as fit, and returns their number. `next` writes one item and returns whether it
-    /// did. If it returns [`NoSpace`], its bytes are removed and the list ends.
+    /// Writes as many items from `next` as fit, and returns how many were written. Each call of `next` writes one item
+    /// and returns true, or returns false at the end. If it returns [`NoSpace`], its output is discarded and the list
+    /// ends.
     pub fn items(&mut self, mut next: impl FnMut(&mut Self) -> Result<bool, NoSpace>) -> usize {
         self.items_of(&mut next)
     }
 
-    /// Shared by all lists: a copy for each would be larger and no faster.
+    /// The non-generic implementation of [`Self::items`]. Monomorphising it would increase code size without a speedup.
     fn items_of(&mut self, next: &mut dyn FnMut(&mut Self) -> Result<bool, NoSpace>) -> usize {
         let mut items = 0;
         loop {
@@ -195,17 +198,17 @@ impl<'b> Writer<'b> {
         }
     }
 
-    /// The position of the next byte. It is valid until the current section ends.
+    /// Returns the offset of the next byte, which stays valid until the current section ends.
     pub fn position(&self) -> usize {
         self.at
     }
 
-    /// Replaces bytes of the current section.
+    /// Overwrites bytes in the current section.
     pub fn patch(&mut self, at: usize, bytes: &[u8]) {
         self.buf[at..at + bytes.len()].copy_from_slice(bytes);
     }
 
-    /// Writes the list of ids and the checksum, and returns the packet's length.
+    /// Writes the id list and the checksum, and returns the packet's length.
     pub fn finish(mut self, key: &ClusterKey) -> usize {
         if self.kept > 0 {
             self.finish_ids();
@@ -216,10 +219,10 @@ impl<'b> Writer<'b> {
         self.at
     }
 
-    /// Writes the signatures and the list of ids, and returns the length of the packet so far.
+    /// Writes the signatures and the id list, and returns the packet's length so far.
     pub(crate) fn finish_ids(&mut self) -> usize {
         self.soft_limit = usize::MAX;
-        // Room for both was reserved.
+        // Release the space that was reserved for these two sections.
         self.kept = 0;
         let behind = core::mem::take(&mut self.behind);
         if behind > 0 {
@@ -257,17 +260,17 @@ impl<'b> Writer<'b> {
         self.bytes(&value.to_be_bytes())
     }
 
-    /// Writes an integer in LEB128.
+    /// Writes an unsigned LEB128 integer.
     #[inline]
     pub fn varint(&mut self, value: u64) -> Result<(), NoSpace> {
-        // Most integers are small.
+        // Fast path: most integers fit in one byte.
         if value < 0x80 {
             return self.u8(value as u8);
         }
         varint::encode(value).try_for_each(|byte| self.u8(byte))
     }
 
-    /// Writes bytes as they are.
+    /// Writes raw bytes.
     #[inline]
     pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), NoSpace> {
         if bytes.len() > self.room() {
@@ -278,14 +281,14 @@ impl<'b> Writer<'b> {
         Ok(())
     }
 
-    /// Writes bytes after their length.
+    /// Writes a length-prefixed byte string.
     pub fn blob(&mut self, bytes: &[u8]) -> Result<(), NoSpace> {
         self.varint(bytes.len() as u64)?;
         self.bytes(bytes)
     }
 
-    /// Writes a reference to an id. The 16 bytes of the id follow once, at the end of the packet. If there is no room,
-    /// the section removes the id again.
+    /// Writes a reference to an id. The id itself is written once, in the id list at the end of the packet. If the
+    /// section does not fit, the id is removed from the list.
     pub fn id(&mut self, id: NodeId) -> Result<(), NoSpace> {
         if id == self.sender {
             return self.varint(0);
@@ -301,7 +304,7 @@ impl<'b> Writer<'b> {
         self.varint(index as u64 + 1)
     }
 
-    /// Writes an address after its length.
+    /// Writes a length-prefixed address.
     pub fn peer<P: Peer>(&mut self, peer: &P) -> Result<(), NoSpace> {
         let mut encoded = [0; 255];
         let len = peer.encode(&mut encoded);
@@ -314,7 +317,8 @@ impl<'b> Writer<'b> {
         item.write(self)
     }
 
-    /// Writes bytes in front of those that wait at the end of the buffer. Without room, the section removes them.
+    /// Prepends bytes to the signatures staged at the end of the buffer. If they do not fit, the enclosing section
+    /// rolls them back.
     #[cfg(feature = "identities")]
     pub(super) fn put_behind(&mut self, bytes: &[u8]) -> Result<(), NoSpace> {
         self.behind += bytes.len();
@@ -327,7 +331,7 @@ impl<'b> Writer<'b> {
         Ok(())
     }
 
-    /// Updates the length of the sections that [`Self::finish_ids`] writes.
+    /// Recomputes the space reserved for the sections that [`Self::finish_ids`] writes.
     fn count_kept(&mut self) {
         self.kept = section_len(self.behind) + section_len(self.ids.len() * 16);
     }
@@ -345,7 +349,8 @@ impl<'b> Writer<'b> {
         }
     }
 
-    /// Writes the tag and one byte for the length, which is enough for most bodies, and reserves room for a longer one.
+    /// Starts a section with its tag and a one-byte length, which suffices for most bodies, and reserves space for a
+    /// longer length.
     #[inline]
     fn open(&mut self, tag: u8) -> Result<Open, NoSpace> {
         self.bytes(&[tag, 0])?;
@@ -354,7 +359,7 @@ impl<'b> Writer<'b> {
         Ok(Open { body: self.at, kept })
     }
 
-    /// Writes the body's length in its shortest form. The body is moved if that takes more than one byte.
+    /// Writes the body's length as a minimal varint, shifting the body if that needs more than one byte.
     #[inline]
     fn close(&mut self, open: Open) {
         self.limit += open.kept;
@@ -372,14 +377,14 @@ impl<'b> Writer<'b> {
     }
 }
 
-/// A section whose length is not known yet: the start of its body, and the bytes reserved for a longer length.
+/// An unfinished section: the offset of its body, and the number of bytes reserved for a longer length field.
 #[derive(Clone, Copy)]
 struct Open {
     body: usize,
     kept: usize,
 }
 
-/// Length of a section with this body, which is left out if it is empty.
+/// Returns the encoded size of a section with a body of this length. Empty sections are omitted, so their size is 0.
 #[inline]
 fn section_len(body: usize) -> usize {
     if body == 0 { 0 } else { 1 + varint_len(body) + body }

@@ -1,23 +1,24 @@
-//! Deltas: the entries of one writer. Each entry only encodes how it differs from the one before it, so that a large
-//! state costs little more than its keys and values.
+//! Delta encoding of one writer's key-value entries. Each entry encodes only the fields that differ from the previous
+//! one, so a large transfer costs little more than its keys and values.
 
 use super::super::Writer;
 use super::super::codec::{DecodeError, NoSpace, Reader};
 use super::{Entry, MAX_KEY, State};
 use crate::identity::Identity;
 
-/// The entries of a writer that survive in a range of counters: flags (1 byte: 1 the sender has more for the receiver),
-/// the writer's id, life (varint), the counter before the range (8 bytes), the last counter (8 bytes), then the
-/// entries, ascending by counter, each encoded as in [`Previous`]. Writes without an entry were overwritten since.
+/// A writer's current entries within a range of counters. Writes in the range that have no entry have been overwritten.
+///
+/// Encoding: `more` (1 byte), the writer's id and life (varint), `after` (8 bytes), `through` (8 bytes), and then the
+/// entries in counter order, encoded as described at [`Previous`].
 #[derive(Clone, Copy, Debug)]
 pub struct Delta<'a> {
-    /// Whether the receiver should ask again at once.
+    /// Whether the sender has more entries, so that the receiver should request them immediately.
     pub more: bool,
     /// The writer.
     pub writer: Identity,
-    /// The counter before the first of the range.
+    /// The exclusive lower bound of the counter range.
     pub after: u64,
-    /// The last counter of the range.
+    /// The inclusive upper bound of the counter range.
     pub through: u64,
     /// The encoded entries.
     entries: Reader<'a>,
@@ -62,20 +63,30 @@ impl<'a> Delta<'a> {
         self.entries.rest().len()
     }
 
-    /// The surviving entries, decoded as they are returned.
+    /// Returns an iterator that decodes the entries lazily.
     pub fn entries(&self) -> impl Iterator<Item = Entry<'a>> + use<'a> {
         let (mut reader, writer, mut previous) = (self.entries, self.writer, Previous::new(self.after));
         core::iter::from_fn(move || if reader.is_empty() { None } else { previous.read(writer, &mut reader).ok() })
     }
 }
 
-/// The state from which the next entry is encoded. An entry has flags (1 byte: 1 the key is one of the writer's own, 2
-/// it expires, 4 and 8 the kind of state as in [`Entry`], 16 it is not the next write, 32 the key has another length,
-/// 64 the stamp is not the next one, 128 the value has another length). The fields that the flags ask for follow:
-/// number of writes in between less one, milliseconds until it expires, the key's length, the key, the stamp, the
-/// value's length, the value. A stamp is the difference in milliseconds, modulo 2^48, times two, plus one if its
-/// counter is not zero and follows. Numbers are varints. Before the first entry all are zero. Only registers change the
-/// stamp and the length of a value.
+/// The state of the delta encoder or decoder: the fields of the previous entry.
+///
+/// Each entry starts with a flags byte:
+///
+/// | flag | meaning |
+/// |---|---|
+/// | 1, 2, 4, 8 | own key, TTL and kind of state, as in [`Entry`] |
+/// | 16 | the counter is not the previous one plus 1 |
+/// | 32 | the key length has changed |
+/// | 64 | the timestamp is not the previous one plus 1 |
+/// | 128 | the value length has changed |
+///
+/// These fields follow, if the flags call for them: the number of skipped writes minus one, TTL in milliseconds, key
+/// length, key, timestamp, value length, value. Integers are varints. A timestamp is the difference in milliseconds
+/// (modulo 2^48) times two, plus one if a nonzero logical counter follows.
+///
+/// The previous timestamp and lengths are initially zero. Only registers update the timestamp and the value length.
 #[derive(Clone, Copy, Debug)]
 pub struct Previous {
     counter: u64,
@@ -91,15 +102,15 @@ const VALUE: u8 = 128;
 const MILLIS: u64 = (1 << 48) - 1;
 
 impl Previous {
-    /// The state before the first entry of a range that begins after this counter.
+    /// Creates the initial state for a range that starts after the counter `after`.
     pub fn new(after: u64) -> Self {
         Self { counter: after, stamp: 0, key: 0, value: 0 }
     }
 
-    /// Writes an entry of a later write of the same writer. On an error the state is unchanged.
+    /// Encodes the next entry, which must be a later write by the same writer. On error, the state is unchanged.
     ///
     /// # Errors
-    /// There is no room.
+    /// Returns [`NoSpace`] if the entry does not fit.
     pub fn write(&mut self, entry: &Entry<'_>, w: &mut Writer<'_>) -> Result<(), NoSpace> {
         let far = entry.counter.saturating_sub(self.counter).checked_sub(2);
         let (mut next, key) = (Self { counter: entry.counter, ..*self }, entry.key.len());

@@ -1,4 +1,6 @@
-//! The questions that a member asks before it forgets something, and their answers.
+//! Requests and responses with which a member consults its peers before it garbage-collects key-value state.
+//!
+//! A write's *fate* is its status on one member, and a key's *heads* are its writes that have not been superseded.
 
 use super::super::Writer;
 use super::super::codec::{DecodeError, Item, List, NoSpace, Reader};
@@ -9,39 +11,39 @@ use crate::identity::{Identity, NodeId};
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Inquiry<'a> {
-    /// Kind 0: asks what has become of these writes.
+    /// Kind 0: requests the fate of each of these writes.
     AskFates {
-        /// The number of the question (4 bytes).
+        /// The request id (4 bytes).
         number: u32,
         /// The fingerprint of the sender's store (8 bytes).
         fingerprint: u64,
-        /// The writes.
+        /// The writes, as ranges of counters.
         runs: List<'a, Run>,
     },
-    /// Kind 1: the fates of those writes, in their order. The list may end early.
+    /// Kind 1: the fates of the requested writes, in request order. The list may be truncated.
     Fates {
-        /// The number of the question (4 bytes).
+        /// The request id (4 bytes).
         number: u32,
-        /// Whether both fingerprints are equal (1 byte). Writes that both hold are then listed as gone.
+        /// Whether the two stores have the same fingerprint (1 byte). If so, writes that both hold are listed as gone.
         is_same: bool,
-        /// No stretch reaches beyond its run.
+        /// The run-length encoded fates. A stretch never spans two runs of the request.
         stretches: List<'a, Stretch>,
     },
-    /// Kind 2: asks for a page of the causal context.
+    /// Kind 2: requests a page of the causal context.
     AskPage {
-        /// The writer after which the page begins, if any bytes follow: id, life (varint).
+        /// The writer after which the page starts, as id and life (varint). It is omitted for the first page.
         after: Option<Identity>,
     },
     /// Kind 3: asks whether the receiver has merged these heads.
     AskHeads {
-        /// The number of the question (4 bytes).
+        /// The request id (4 bytes).
         number: u32,
         /// The keys, with the sender's heads.
         keys: List<'a, KeyHeads<'a>>,
     },
-    /// Kind 4: the keys in which the sender has merged them, or has no content.
+    /// Kind 4: lists the keys for which the sender has merged the requested heads, or has no content.
     Heads {
-        /// The number of the question (4 bytes).
+        /// The request id (4 bytes).
         number: u32,
         /// The keys, with the sender's heads.
         keys: List<'a, KeyHeads<'a>>,
@@ -73,8 +75,8 @@ impl<'a> Inquiry<'a> {
     }
 }
 
-/// Consecutive writes: the writer's id and life (varint), the first counter (varint, from 1), and the number of further
-/// ones (varint).
+/// A range of consecutive writes. Encoding: the writer's id and life (varint), `first` (varint, from 1), `last - first`
+/// (varint).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Run {
@@ -102,27 +104,27 @@ impl Item<'_> for Run {
     }
 }
 
-/// The state of a write at one member.
+/// The status of a write on one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-// Exhaustive: it has two bits on the wire.
+// Exhaustive: the wire format encodes it in two bits.
 pub enum Fate {
-    /// A write has replaced it, or it is a deletion.
+    /// The write has been superseded, or is itself a deletion.
     Gone = 0,
-    /// A key shows it.
+    /// The write is part of a key's current state.
     Held = 1,
-    /// The member has dropped or hidden it, although no write has replaced it there.
+    /// The member has evicted or expired the write without seeing it superseded.
     Dropped = 2,
-    /// The member has not seen it, or has no proof of its end.
+    /// The member has not seen the write, or cannot prove that it was superseded.
     Unknown = 3,
 }
 
-/// Consecutive writes with one fate, as a varint: the number of writes after the first one times four, plus the fate.
+/// Consecutive writes with the same fate, encoded as the varint `further * 4 + fate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stretch {
-    /// The fate.
+    /// The fate of these writes.
     pub fate: Fate,
-    /// The number of writes after the first one, below 2^62.
+    /// The number of writes minus one. It must be below 2^62.
     pub further: u64,
 }
 
@@ -138,15 +140,16 @@ impl Item<'_> for Stretch {
     }
 }
 
-/// A key with its heads: whether it has an owner (1 byte), the owner's id if so, the key (length), and the heads (length).
+/// A key and its heads. Encoding: whether it has an owner (1 byte), the owner's id if so, key (length-prefixed), heads
+/// (length-prefixed).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyHeads<'a> {
-    /// The owner of an own key.
+    /// The member whose namespace contains the key, or `None` for a shared key.
     pub owner: Option<NodeId>,
     /// The key.
     pub key: &'a [u8],
-    /// For each head: the writer's id, its life (varint), and the counter (varint). The bytes are unchecked.
+    /// The encoded heads, each a writer's id, life (varint) and counter (varint). The bytes are not validated.
     pub heads: &'a [u8],
 }
 
