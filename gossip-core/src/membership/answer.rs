@@ -1,15 +1,15 @@
-//! Handles pings and joins, and the responses to them.
+//! Handles incoming pings and join requests, and the responses to both.
 //!
-//! A ping gets an ack. Both carry a *fingerprint*, a hash of the sender's live members. If it differs from this node's,
-//! the two repair their member tables.
+//! Pings and acks carry a *fingerprint*, which is a hash of the sender's live members. If it differs from the local
+//! one, the two nodes run anti-entropy on their member tables.
 //!
-//! A join has four steps. The joiner sends JOIN to a *contact*, an address that it was given. The contact returns a
-//! *cookie*. The joiner repeats JOIN with the cookie, which proves its address. The contact sends WELCOME and members.
+//! A join has four steps. The joiner sends JOIN to a *contact* (seed node), which returns a *cookie*. The joiner proves
+//! its address by repeating JOIN with that cookie. The contact then sends WELCOME and part of its member table.
 //!
-//! A *page* is one packet of the member table's records. A *namesake* is a second node that uses the same id. A sender
-//! is *known* if its address is that of a member.
+//! A *page* is one packet of member records, and a *namesake* is another node that uses the same id. A sender is
+//! *known* if its address belongs to a member.
 //!
-//! See [`crate::membership`] for the other terms, [`detect`](super::detection::detect) for checks, and
+//! See [`crate::membership`] for other terms, [`detect`](super::detection::detect) for checks, and
 //! [`crate::protocol::Cx`] for `cx` and the uplink.
 
 use core::time::Duration;
@@ -28,8 +28,7 @@ use crate::wire::membership::Section;
 use crate::wire::membership::{Claim, Join, Ping, PingReply, Probe, Welcome};
 use crate::wire::{Writer, tag};
 
-/// Number of random members that a joiner is sent in place of the member table. This happens when this node has
-/// recently served too many requests for its table.
+/// Number of random members sent to a joiner instead of the member table when table transfers are being rate-limited.
 const MEMBERS_SENT_WHEN_BUSY: usize = 8;
 /// Maximum number of live members for which a joiner receives the whole table.
 const MAX_SMALL_TABLE_SIZE: u64 = 64;
@@ -41,8 +40,8 @@ impl<P: Peer> Membership<P> {
         self.compare_tables(cx, from, ping.probe.fingerprint);
     }
 
-    /// Queues the ack for a ping. There is no ordinary ack if this node is leaving, or if the sender is a namesake of
-    /// this node. Those two cases have responses of their own.
+    /// Queues the ack for a ping, unless this node is leaving or the ping suggests an id conflict. Those cases have
+    /// their own responses.
     fn answer_ping(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, ping: Ping) {
         if !self.answer_ping_if_leaving(cx, from) && !self.pinged_by_namesake(cx, from) {
             let with_coordinate = from.is_known() && self.coordinates.is_due_in_ack(ping);
@@ -53,14 +52,14 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles a section of an authenticated packet that may be a replay. Requests get a response, but their content
-    /// is not trusted.
+    /// Handles a section of an authenticated packet that may be a replay. Requests are answered, but their content is
+    /// not trusted.
     #[cfg(feature = "sealed")]
     pub(crate) fn handle_possible_replay(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(ping) => self.answer_ping(cx, from, ping),
-            // All packets from an older run with this node's id look like replays. But an ack that repeats the number
-            // of an open ping to a namesake is no replay.
+            // Every packet from an older generation with this node's id looks like a replay. However, an ack that
+            // echoes the number of a pending ping to that node must be fresh.
             Section::Ack(probe) if self.namesake_answered(cx, from, probe.number) => (),
             Section::Join(join) => self.handle_join(cx, from, &join),
             Section::WhoAreYou => self.handle_who_are_you(cx, from),
@@ -68,7 +67,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles an ack. Pings are sent for several purposes, and the ping number shows which one this ack belongs to.
+    /// Handles an ack. Pings are sent for several purposes, and the ping number identifies which one applies.
     pub(super) fn handle_ack(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, probe: Probe) {
         if self.on_check_ack(cx, from, probe.number) {
             self.mark_known_by_sender(cx, from);
@@ -77,9 +76,9 @@ impl<P: Peer> Membership<P> {
         } else if self.goodbye_answered(probe.number) {
             // The ping announced that this node leaves, and the sender now knows that.
         } else if self.on_recheck_ack(cx, from.sender, probe.number) {
-            // The ping went to a member that this node had declared down while it may have been cut off.
+            // The ping went to a member that this node declared down while it may itself have been isolated.
         } else if self.size_prober.handle_answer(probe.number) {
-            // The ping tested whether the path carries datagrams of full size.
+            // The ping was a path MTU probe.
         } else if let Some(requester) = self.indirect.on_ack(probe.number, from.sender) {
             let reply = PingReply { number: requester.request_number, answered: true };
             self.intents.push(cx.stats, Target::to(requester.addr), Intent::PingReply(reply));
@@ -89,36 +88,38 @@ impl<P: Peer> Membership<P> {
         self.compare_tables(cx, from, probe.fingerprint);
     }
 
-    /// Passes an ack to the estimator of the uplink's queue. Returns whether the estimator was waiting for it.
+    /// Passes an ack to the uplink's queueing delay estimator. Returns whether the estimator was waiting for it.
     fn on_uplink_probe_ack(cx: &mut Cx<'_, P>, from: &Source<'_, P>, number: u32) -> bool {
         let timeout = response_timeout(cx, from.row);
         let usual_rtt = from.row.map_or(timeout, |row| cx.table.round_trip(row));
         cx.uplink.handle_probe_ack(cx.now, number, from.row.map(MemberIndex::number), (usual_rtt, timeout))
     }
 
-    /// Sends a ping whose round trip shows the queueing delay of this node's uplink. It prefers the member that was
-    /// measured last, because a change to a longer path would look like a queue. Otherwise it pings `fallback`.
+    /// Sends a ping to measure the queueing delay on this node's uplink. It goes to the previously measured member if
+    /// possible, because switching to a longer path would look like queueing, and otherwise to `fallback`.
     pub(crate) fn probe_uplink(&mut self, cx: &mut Cx<'_, P>, fallback: &Target<P>) {
         let probed_peer = cx.uplink.probed_peer.filter(|_| !cx.uplink.backlog.is_asking());
         let last_member = probed_peer.and_then(|probed| cx.table.get(MemberIndex(probed.peer as u32)));
         let addr = last_member.filter(|row| row.status.is_live()).map_or(&fallback.addr, |row| &row.addr).clone();
         let row = cx.table.find_addr(&addr);
         if fallback.max_len.is_some() && row.is_none() {
-            // An unknown sender gets one response and nothing else, because its address may be forged.
+            // An unknown sender gets only a single response, because its address may be spoofed.
             return;
         }
 
         let timeout = response_timeout(cx, row);
         if let Some(number) = cx.uplink.backlog.ask(cx.now, timeout, cx.rng) {
-            // The length limit keeps piggybacked gossip out of these pings, which all go to the same member. A leaving
-            // node sets no limit: it needs the piggybacked data to learn which of its writes others lack.
+            // These pings all go to the same member, so the size limit keeps piggybacked gossip out of them. A leaving
+            // node sets no limit, because it needs the piggybacked data to learn which of its writes others are
+            // missing.
             let max_len = self.accepts_commands().then_some(crate::path::size::SHORT as u32);
             let to = Target { max_len, ..Target::to(addr) };
             self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
         }
     }
 
-    /// Measures the uplink's queueing delay while no other packet is being sent. A random member is the fallback.
+    /// Measures the uplink's queueing delay while nothing else is being sent, using a random member as the fallback
+    /// target.
     pub(crate) fn probe_idle_uplink(&mut self, cx: &mut Cx<'_, P>) {
         if let Some(row) = cx.table.sample(cx.rng, 1, |_| true).first() {
             self.probe_uplink(cx, &Target::member(cx.table, *row));
@@ -130,7 +131,7 @@ impl<P: Peer> Membership<P> {
         _ = packet.short_section(tag::COORDINATE, self.coordinates.coordinate().to_bytes());
     }
 
-    /// Handles a JOIN. The joiner must first return a cookie, so that a forged source address cannot direct the
+    /// Handles a join request. The joiner must first echo a cookie, so that a spoofed source address cannot direct the
     /// member table at a third party.
     pub(super) fn handle_join(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, join: &Join<P>) {
         if !self.is_running() || join.record.member != from.sender || join.record.claim != Claim::Alive {
@@ -143,7 +144,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
 
-        // This node may believe from earlier acks that the joiner knows its short name. Send the full identity again.
+        // Earlier acks may have suggested that the joiner knows this node's short name. Revert to the full identity.
         self.handle_who_are_you(cx, from);
         if !self.cookies.proves(cx.now, from.addr, from.sender.id, join.cookie) {
             let cookie = self.cookies.make(cx.now, from.addr, from.sender.id);
@@ -175,8 +176,8 @@ impl<P: Peer> Membership<P> {
         let can_recheck = from.is_known() && from.lane == Lane::Datagram && cx.table.row(index).member == from.sender;
         let is_outdated = applied == Applied::Older && (!can_recheck || self.may_correct(cx, from, index));
         if is_outdated || has_other_address {
-            // The member table lists the joiner as down, in a later generation, or at another address. Send the joiner
-            // that record, so that it can publish a newer one.
+            // The table has the joiner as down, with a later generation, or at another address. Send it that record, so
+            // that it can publish a newer one.
             self.intents.push(cx.stats, to.clone(), Intent::Records(SmallVec::from_slice(&[index])));
         }
 
@@ -184,7 +185,7 @@ impl<P: Peer> Membership<P> {
         let live = cx.table.live().len() as u64;
         self.intents.push(cx.stats, to.clone(), Intent::Welcome { live, generation });
 
-        // The joiner gets a small table, or a random part of a large one. It asks others for the rest.
+        // Send all of a small table, or a random range of a large one. The joiner fetches the rest from other members.
         let is_small = live <= MAX_SMALL_TABLE_SIZE;
         let first_position = if is_small { 0 } else { cx.rng.u32() };
         let pages = if is_small { 2 } else { 1 };
@@ -196,7 +197,7 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, to, intent);
     }
 
-    /// Handles a contact's cookie: repeats the JOIN with it.
+    /// Handles a contact's cookie by repeating the join request with it.
     pub(super) fn handle_cookie(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, cookie: u64) {
         if self.is_running() && self.handshakes.takes_cookie(cx.now, &cx.config.membership, from.addr, cookie) {
             let is_known = from.row.is_some() || self.former.get(from.sender.id).is_some();
@@ -205,7 +206,8 @@ impl<P: Peer> Membership<P> {
             {
                 handshake.merge = Merge::Always;
             }
-            // If this node considers the contact down, tell it now. The contact may get no other chance to refute that.
+            // If this node considers the contact down, notify it now, because it may get no other chance to refute
+            // that.
             if let Some(index) = down_sender(cx, from) {
                 self.send_verdict(cx, from, index);
             }
@@ -222,8 +224,8 @@ impl<P: Peer> Membership<P> {
             if !self.signing.has_heard(welcome.generation) {
                 return;
             }
-            // The cluster remembers a higher generation of this node, as after its clock went back. Take a generation
-            // above that one, and join again.
+            // The cluster has a higher generation for this node, for example because its clock was set back. Adopt an
+            // even higher generation and join again.
             self.take_generation_after(cx, welcome.generation);
             self.restart_handshake(cx, from.addr);
             return;
@@ -242,8 +244,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles WHO_ARE_YOU: the sender cannot resolve this node's short name. Packets to it carry the full identity
-    /// again.
+    /// Handles WHO_ARE_YOU, which means that the sender cannot resolve this node's short name. Later packets to it
+    /// carry the full identity.
     pub(super) fn handle_who_are_you(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if let Some(index) = cx.table.find_addr(from.addr) {
             cx.table.row_mut(index).knows_me = false;
@@ -257,10 +259,10 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Compares the fingerprint of the sender's member table with this node's, and starts a repair if they differ.
+    /// Compares the sender's table fingerprint with the local one, and schedules anti-entropy if they differ.
     ///
-    /// A sender that the table lacks is remembered, so that this node can join it later. A sender that is considered
-    /// down is told so.
+    /// An unknown sender is recorded so that this node can join it later, and a sender that is considered down is
+    /// notified.
     fn compare_tables(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
         let has_room = cx.table.live().len() < cx.config.membership.max_members;
         let is_new = from.row.map_or(has_room, |index| cx.table.row(index).member.generation < from.sender.generation);
@@ -283,8 +285,8 @@ impl<P: Peer> Membership<P> {
         self.notify_if_down(cx, from);
     }
 
-    /// If this node considers the sender down, sends it that record at once, so that the sender can refute it
-    /// (Lifeguard's buddy system, §IV-C).
+    /// If this node considers the sender down, immediately sends it that record so that it can refute it (Lifeguard's
+    /// buddy system, §IV-C).
     #[cfg_attr(feature = "fast", inline)]
     pub(super) fn notify_if_down(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if let Some(index) = down_sender(cx, from) {
@@ -294,7 +296,8 @@ impl<P: Peer> Membership<P> {
 
     #[cfg_attr(feature = "fast", cold)]
     fn notify_down_sender(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex) {
-        // A recheck is a datagram to the member's address. It cannot replace the verdict on other paths.
+        // A recheck is a datagram to the member's advertised address, so on any other path the verdict must be sent
+        // instead.
         let can_recheck = from.is_known() && from.lane == Lane::Datagram;
         if !can_recheck || self.may_correct(cx, from, index) {
             self.send_verdict(cx, from, index);
@@ -308,7 +311,7 @@ impl<P: Peer> Membership<P> {
     }
 }
 
-/// Returns the sender's row, if this generation of it is down here, or was down before it was marked as left.
+/// Returns the sender's row if this generation of it is considered down, or was before it was marked as left.
 fn down_sender<P: Peer>(cx: &Cx<'_, P>, from: &Source<'_, P>) -> Option<MemberIndex> {
     from.row.filter(|index| {
         let row = cx.table.row(*index);

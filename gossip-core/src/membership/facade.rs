@@ -1,4 +1,4 @@
-//! The member table as the application sees it.
+//! The public, read-only view of the member table.
 
 use core::time::Duration;
 
@@ -12,43 +12,44 @@ use crate::peer::Peer;
 use crate::relay::Advert;
 use crate::time::Instant;
 
-/// Direct observations of a member by this node. Often there are none, since most members ping only a few others.
+/// This node's direct observations of a member. There are often none, because most members ping only a few others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hearing {
     /// When the member last pinged this node.
     pub pinged: Option<Instant>,
-    /// Smoothed round trip to the member (RFC 6298).
+    /// The smoothed round-trip time to the member (RFC 6298).
     pub round_trip: Option<Duration>,
 }
 
 /// One row of the member table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Member<'a, P> {
-    /// Id of the member.
+    /// The member's id.
     pub id: NodeId,
-    /// Generation of the member: higher after each restart.
+    /// The member's generation, which increases on each restart.
     pub generation: u64,
-    /// Number of the member's latest statement in this generation.
+    /// The member's SWIM incarnation number within this generation.
     pub incarnation: u64,
     /// Status as this node sees it.
     pub status: Status,
-    /// Address at which the member says that it is reached.
+    /// The member's advertised address.
     pub addr: &'a P,
-    /// Metadata from the member's application; empty until it has arrived.
+    /// The metadata set by the member's application, or empty if it has not been received yet.
     pub metadata: &'a [u8],
-    /// Hints from the member's transport; empty until they have arrived.
+    /// The member's transport hints, such as additional addresses, or empty if they have not been received yet.
     pub hints: &'a [u8],
-    /// Name of the member's zone; empty if it has none, or until it has arrived.
+    /// The member's zone, or empty if it has none or it has not been received yet.
     pub zone: &'a [u8],
 }
 
 impl<'a, P: Peer> Member<'a, P> {
-    /// The name from [`Node::set_name`](crate::Node::set_name), or that of an agent. It is a part of the metadata.
+    /// Returns the name set with [`Node::set_name`](crate::Node::set_name), or the agent's name. It is stored in the
+    /// metadata.
     pub fn name(&self) -> Option<&'a str> {
         name::read(self.metadata)
     }
 
-    /// The metadata without the name, and without the tags of an agent.
+    /// Returns the metadata without the name and the agent's tags.
     pub fn application_metadata(&self) -> &'a [u8] {
         name::split(self.metadata).1
     }
@@ -83,10 +84,10 @@ impl<'a, P: Peer> Member<'a, P> {
     }
 }
 
-/// The member table, this node included, from [`crate::Node::members`]. Cheap to create.
+/// A view of the member table, including this node. It is returned by [`crate::Node::members`], and is cheap to create.
 ///
-/// A node that has restarted from its journal also lists the members that it has not met again. They are down from
-/// `membership.join_timeout` after the start.
+/// A node that restarted from its journal also lists the previously known members that it has not seen since. They
+/// appear as down once `membership.join_timeout` has passed after startup.
 #[derive(Clone, Copy, Debug)]
 pub struct Members<'a, P> {
     table: &'a Table<P>,
@@ -99,7 +100,7 @@ impl<'a, P: Peer> Members<'a, P> {
         Self { table, former, now }
     }
 
-    /// The same table without the members that this node knows only from before its restart.
+    /// Returns a view that excludes the members known only from before this node's restart.
     #[must_use]
     pub fn since_start(&self) -> Self {
         Self { table: self.table, former: None, now: self.now }
@@ -110,18 +111,18 @@ impl<'a, P: Peer> Members<'a, P> {
         self.live() - self.table.alive()
     }
 
-    /// Number of live members: alive or suspect, this node included. Takes constant time.
+    /// Number of live (alive or suspect) members, including this node. Takes constant time.
     pub fn live(&self) -> usize {
         self.table.live().len()
     }
 
-    /// Number of all rows, including members that are down or have left. Takes constant time.
+    /// Total number of members, including those that are down or have left. Takes constant time.
     #[allow(clippy::len_without_is_empty, reason = "this node is always in its table")]
     pub fn len(&self) -> usize {
         self.table.len() + self.former.map_or(0, FormerMembers::len_without_rows)
     }
 
-    /// Returns the row of a member. Takes constant time.
+    /// Returns the member with this id. Takes constant time.
     pub fn get(&self, id: NodeId) -> Option<Member<'a, P>> {
         match self.table.find(id) {
             Some(index) => Some(Member::of(self.table, self.former, index)),
@@ -134,7 +135,7 @@ impl<'a, P: Peer> Members<'a, P> {
         self.table.find_addr(addr).map(|index| Member::of(self.table, None, index))
     }
 
-    /// Iterates over all rows, this node's first. The order of the others depends only on the node's history.
+    /// Iterates over all members, starting with this node. The order is deterministic for a given history of the node.
     pub fn iter(&self) -> impl Iterator<Item = Member<'a, P>> + use<'a, P> {
         let table = self.table;
         let former = self.former;
@@ -142,8 +143,9 @@ impl<'a, P: Peer> Members<'a, P> {
         table.indices().map(move |index| Member::of(table, former, index)).chain(without_rows)
     }
 
-    /// Returns the round trip between two members. If one of them is this node, it is measured where possible. Else it
-    /// is estimated from their network coordinates; `None` until both are known. Takes constant time.
+    /// Returns the round-trip time between two members. If one of them is this node, a measured value is used if
+    /// available. Otherwise it is estimated from their network coordinates, and is `None` until both are known. Takes
+    /// constant time.
     pub fn rtt(&self, a: NodeId, b: NodeId) -> Option<Duration> {
         let (a, b) = (self.table.find(a)?, self.table.find(b)?);
         let measured = match (a, b) {
@@ -154,29 +156,30 @@ impl<'a, P: Peer> Members<'a, P> {
         measured.or_else(|| Some(self.table.notes(a).place?.round_trip(self.table.notes(b).place?)))
     }
 
-    /// Returns why a member is down, or was down before it was marked as left. A member that was not met since
-    /// this node's restart has no verdict. Takes constant time.
+    /// Returns why a member is down, or was down before it was marked as left. Returns `None` for a member that has not
+    /// been seen since this node restarted. Takes constant time.
     pub fn why(&self, id: NodeId) -> Option<&'a Verdict> {
         self.table.notes(self.table.find(id)?).verdict()
     }
 
-    /// Returns what this node observed of a member itself. Takes constant time.
+    /// Returns this node's direct observations of a member. Takes constant time.
     pub fn hearing(&self, id: NodeId) -> Option<Hearing> {
         let notes = self.table.notes(self.table.find(id)?);
         Some(Hearing { pinged: notes.heard(self.now), round_trip: notes.rtt.smoothed() })
     }
 
-    /// Returns a number that grows whenever a row changes: a cheap way to detect changes.
+    /// Returns a counter that increases whenever the table changes, as a cheap way to detect changes.
     pub fn revision(&self) -> u64 {
         self.table.revision()
     }
 
-    /// The numbers of the rows that have changed after a revision, some of them twice. `None` if too many have.
+    /// Returns the indices of the rows changed since `revision`, possibly with duplicates, or `None` if too many have
+    /// changed.
     pub(crate) fn rows_changed_since(&self, revision: u64) -> Option<impl Iterator<Item = usize> + use<'a, P>> {
         Some(self.table.revised_since(revision)?.map(|index| index.0 as usize))
     }
 
-    /// All rows have lower numbers than this one.
+    /// Returns an exclusive upper bound on the row indices.
     pub(crate) fn row_limit(&self) -> usize {
         self.table.peak()
     }
@@ -196,7 +199,7 @@ impl<'a, P: Peer> Members<'a, P> {
         notes.is_some_and(Notes::awaits_profile)
     }
 
-    /// Whether a member has metadata, and this node has received none from its present generation.
+    /// Whether a member has metadata, but none has been received for its current generation.
     pub(crate) fn awaits_first_metadata(&self, id: NodeId) -> bool {
         let notes = self.table.find(id).map(|index| self.table.notes(index));
         notes.is_some_and(|notes| notes.awaits_profile() && notes.held_version() == 0)

@@ -1,4 +1,4 @@
-//! The packets that membership wants to send, and their urgency.
+//! The outgoing packets (*intents*) that the membership protocol queues, and their priorities.
 
 use gossip_collections::SmallVec;
 
@@ -8,7 +8,7 @@ use crate::identity::{Identity, NodeId};
 use crate::protocol::Urgency;
 use crate::wire::membership::{PingReply, PingRequest, Suspicion};
 
-/// A packet to send. Its content is written when it is polled.
+/// A queued packet. It is encoded only when the driver polls for it.
 #[derive(Clone, Debug)]
 pub(crate) enum Intent {
     Ping {
@@ -17,17 +17,17 @@ pub(crate) enum Intent {
     },
     Ack {
         number: u32,
-        /// Whether this node's network coordinate follows the ack.
+        /// Whether to append this node's network coordinate to the ack.
         with_coordinate: bool,
     },
-    /// A ping of full datagram length.
+    /// A path MTU probe: a ping padded to the maximum datagram size.
     PathProbe(u32),
-    /// A ping to an address where a second node may use this node's id, or another member's.
+    /// A ping that checks for an id conflict, involving either this node or another member.
     AskNamesake(u32),
-    /// The record of this node, which leaves, and a ping.
+    /// This node's leave announcement, with a ping to get it acknowledged.
     Goodbye(u32),
-    /// An encrypted ping that any generation (run) of a silent member can decrypt. After a restart the member cannot
-    /// decrypt the other pings. A node without a keyring does not send it.
+    /// An encrypted ping that any generation of an unresponsive member can decrypt, unlike ordinary pings after it has
+    /// restarted. It is sent only if this node has a keyring.
     #[cfg(feature = "sealed")]
     PingAnyGeneration(u32),
     PingRequest(PingRequest),
@@ -46,7 +46,7 @@ pub(crate) enum Intent {
     /// A packet that only carries piggybacked updates.
     Gossip,
     Records(SmallVec<[MemberIndex; 4]>),
-    /// The record that a member has left which this node knew only before its restart.
+    /// A record stating that a member known only from before this node's restart has left.
     FormerLeft(NodeId),
     Digest,
     Page(PageIntent),
@@ -57,7 +57,7 @@ pub(crate) enum Intent {
 }
 
 impl Urgency for Intent {
-    /// Failure detection goes first, then updates, then the repair of tables and profiles.
+    /// Failure detection has the highest priority, followed by updates, and then anti-entropy for tables and profiles.
     fn rank(&self) -> usize {
         match self {
             Self::Ping { .. }

@@ -1,18 +1,21 @@
-//! Membership and failure detection. Members probe each other as in SWIM (Das, Gupta, Motivala, DSN 2002). A quorum
-//! declares a silent member down. Changes spread as *updates*, which are piggybacked on other packets. Digests of the
-//! member table repair what that gossip has missed.
+//! Membership and failure detection.
 //!
-//! Only this module changes the member table. It does not write packets at once. It queues *intents*, which say what
-//! to send to whom, and writes their bytes when the driver polls.
+//! Members probe each other as in SWIM (Das, Gupta, Motivala, DSN 2002), and a quorum declares an unresponsive member
+//! down. Changes are gossiped as *updates* piggybacked on other packets, and anti-entropy repairs whatever gossip
+//! misses.
 //!
-//! A *record* states a member's address, status and *generation*, which numbers its runs. A *profile* holds its
-//! metadata, its zone, and *hints* for the transport, such as further addresses.
+//! Only this module modifies the member table. It queues outgoing packets as *intents*, which specify what to send to
+//! whom, and encodes them when the driver polls.
 //!
-//! - A member can raise its generation while it runs.
+//! - A *record* holds a member's address, status and *generation*. The generation increases on every start, and a
+//!   running member can also raise it.
+//! - A *profile* holds a member's metadata, its zone, and transport *hints* such as additional addresses.
 //! - A *row* is a member's entry in the member table.
-//! - A *short name* is 4 bytes that stand for a member's id and generation, for example in a packet's header.
-//! - A *relay* is a member that forwards packets to one that cannot be reached directly. A member's profile lists the
-//!   relays that reach it.
+//! - A *short name* is a 4-byte hash of a member's id and generation, used for example in packet headers.
+//! - A *contact* is a seed node: an address through which this node joins the cluster.
+//! - A *verdict* is a declaration that a member is down.
+//! - A *relay* is a member that forwards packets to one that is not directly reachable. A member's profile lists its
+//!   relays.
 
 mod address_book;
 mod answer;
@@ -81,23 +84,23 @@ use crate::wire::{Item as _, Writer, tag};
 
 /// Maximum number of intents queued for datagrams.
 const MAX_INTENTS: usize = 4096;
-/// Maximum length of a member's hints, in bytes: room for a few multiaddresses.
+/// Maximum size of a member's hints in bytes, which is enough for a few multiaddresses.
 pub(crate) const MAX_HINTS: usize = 256;
 
 /// State of the membership protocol. The other protocols read the member table that it maintains.
 #[derive(Debug)]
 pub(crate) struct Membership<P> {
-    /// The packets that wait to be sent.
+    /// The queue of outgoing packets.
     intents: Intents<P, Intent>,
     /// The members whose changed records have yet to be gossiped.
     updates: UpdateQueue,
-    /// Changes that are announced by short notices. A receiver requests the records that it lacks.
+    /// Changes that are announced with short notices. Receivers request the records that they are missing.
     lazy: Lazy,
     /// Which member to ping in each probe interval.
     schedule: Schedule,
     /// The times by which other members have promised to ping this node.
     promises: Promises,
-    /// This node's probes that wait for an ack.
+    /// This node's probes that are waiting for an ack.
     checks: Checks,
     /// The probes that this node makes on behalf of other members.
     indirect: IndirectProbes<P>,
@@ -105,7 +108,7 @@ pub(crate) struct Membership<P> {
     responders: Responders,
     roll_call: RollCall,
     minority: Minority,
-    /// Until then this node declares no member down.
+    /// This node declares no member down before this time, because a key rotation is in progress.
     #[cfg(feature = "access")]
     key_changes_until: Instant,
     /// Counts recent reports of failures that proved false.
@@ -122,20 +125,20 @@ pub(crate) struct Membership<P> {
     pub(crate) address_book: AddressBook<P>,
     former: FormerMembers<P>,
     cluster: Cluster,
-    /// Makes and verifies the cookies by which a joiner proves its address.
+    /// Issues and verifies the cookies with which joiners prove their addresses.
     cookies: Cookies,
-    /// Tests whether a path carries datagrams of full size.
+    /// Path MTU discovery.
     size_prober: Prober<P>,
     /// Anti-entropy for the member table.
     repair: Repair<P>,
     profiles: Profiles,
     signing: Signing,
-    /// Members that are down or have left, with the time at which each is forgotten.
+    /// Members that are down or have left, with the time at which each expires from the table.
     tombstones: VecDeque<(Instant, Tombstone)>,
     tombstones_peak: usize,
     /// Whether this node is running, is leaving, or has left.
     phase: Phase,
-    /// When the next round of gossip is due. `None` while there is nothing to spread.
+    /// When the next gossip round is due, or `None` if there is nothing to gossip.
     gossip_at: Option<Instant>,
     last_gossip_at: Instant,
 }
@@ -179,14 +182,14 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Takes the next intent of the highest urgency, such as a probe or its answer.
+    /// Dequeues the next intent of the highest priority class, such as a ping or an ack.
     pub(crate) fn poll_urgent(&mut self, table: &mut Table<P>, lane: Lane) -> Option<(Target<P>, Intent)> {
         let urgent = self.intents.pop_urgent(lane)?;
         table.paths.own_delay.is_backlogged = self.intents.has_urgent();
         Some(urgent)
     }
 
-    /// Whether an intent of the highest urgency is queued.
+    /// Whether an intent of the highest priority class is queued.
     pub(crate) fn has_urgent(&self) -> bool {
         self.intents.has_urgent()
     }
@@ -211,7 +214,8 @@ impl<P: Peer> Membership<P> {
         self.restate(cx, |record| record.addr = addr);
     }
 
-    /// Replaces this node's own metadata or hints; `None` keeps them. The zone is taken from the configuration.
+    /// Replaces this node's metadata, hints or both. `None` leaves a field unchanged. The zone comes from the
+    /// configuration.
     pub(crate) fn set_profile(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -238,9 +242,9 @@ impl<P: Peer> Membership<P> {
         Ok(())
     }
 
-    /// Whether all sections from this sender are processed. That holds if it sends from a member's address, its
-    /// identity is in the table, or this node is joining through it. Others are limited to requests and responses.
-    /// Otherwise one forged packet could move a member to any address, and all members would send there.
+    /// Whether to process all sections from this sender. That requires it to send from a member's address, have its
+    /// identity in the table, or be a contact. Other senders are limited to requests and responses, because a single
+    /// forged packet could otherwise redirect all traffic for a member to an arbitrary address.
     pub(crate) fn accepts_sections_from(&self, table: &Table<P>, source: &Source<'_, P>) -> bool {
         source.is_known()
             || source.row.is_some_and(|row| table.row(row).member == source.sender)
@@ -252,7 +256,7 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn trusts_unknown_sender(&self, source: &Source<'_, P>, proof: Proof) -> bool {
         match proof {
             Proof::Unsealed => true,
-            // A packet from outside the table may be a replay from a member that this node has forgotten.
+            // A packet from outside the table may be a replay from a member that has since been removed.
             Proof::Fresh => source.row.is_some() || self.handshakes.get(source.addr).is_some(),
             Proof::MaybeReplayed => false,
             #[cfg(feature = "identities")]
@@ -332,7 +336,7 @@ impl<P: Peer> Protocol<P> for Membership<P> {
     }
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
-        // This runs first, so that a leave announcement that is due is sent now.
+        // Run this first, so that a leave announcement that is due is sent now.
         self.go_on_leaving(cx);
         self.handle_timers(cx);
     }
@@ -357,7 +361,7 @@ impl<P: Peer> Protocol<P> for Membership<P> {
     }
 
     fn write(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: Intent, packet: &mut Writer<'_>) {
-        // A section that does not fit into an empty packet is left out. The peer asks again.
+        // A section that does not fit in an empty packet is dropped, and the peer retries.
         let fingerprint = cx.table.fingerprint();
         let section: Section<'_, P> = match intent {
             Intent::Ping { number, promise } => {
@@ -374,8 +378,8 @@ impl<P: Peer> Protocol<P> for Membership<P> {
                 return Self::write_padding(packet);
             }
             Intent::AskNamesake(number) | Intent::Goodbye(number) => {
-                // The record announces that this node leaves. In a ping to a node that may use the same id, it makes
-                // the request longer than the response, as the limit on amplification requires.
+                // In a goodbye, the record announces that this node is leaving. In a conflict probe, it makes the
+                // request longer than the response, as the anti-amplification limit requires.
                 self.write_records(cx, &[ME], packet);
                 Section::Ping(Ping { probe: Probe { number, fingerprint }, promise: 0 })
             }
@@ -398,7 +402,8 @@ impl<P: Peer> Protocol<P> for Membership<P> {
             }
             Intent::Cookie(cookie) => Section::Cookie(cookie),
             Intent::Welcome { live, generation } => {
-                // This node's own record gives the joiner a member to turn to. The joiner's proves its generation.
+                // This node's record gives the joiner its first peer, and the joiner's signed record proves its
+                // generation.
                 let joiner = cx.table.find_addr(&to.addr).filter(|_| self.signing.is_on());
                 self.write_records(cx, &[Some(ME), joiner].into_iter().flatten().collect::<SmallVec<[_; 2]>>(), packet);
                 self.write_cluster(&to.addr, packet);
@@ -438,7 +443,7 @@ impl<P: Peer> Protocol<P> for Membership<P> {
     }
 
     fn has_gossip(&self) -> bool {
-        // Short notices of changes are not piggybacked. They go only into gossip packets, which set `lazy.due`.
+        // Notices are not piggybacked. They are sent only in dedicated gossip packets, which set `lazy.due`.
         self.updates.len() > 0 || self.lazy.due
     }
 }

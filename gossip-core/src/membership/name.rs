@@ -1,5 +1,5 @@
-//! A member's name travels in its metadata, as the JSON object that agents read: `{"v":1,"n":"NAME"}`. The object of an
-//! agent has further fields. A zero byte and the application's own bytes may follow it.
+//! Encodes a member's name in its metadata, as the JSON object that agents read: `{"v":1,"n":"NAME"}`. Agents add more
+//! fields to the object. It may be followed by a zero byte and the application's own metadata.
 
 use alloc::vec::Vec;
 
@@ -8,7 +8,7 @@ const SUFFIX: &[u8] = br#""}"#;
 /// Maximum length of a name, in bytes.
 const MAX_LEN: usize = 64;
 
-/// A valid name needs no escapes in JSON.
+/// Whether a name is valid. Valid names need no escaping in JSON.
 fn is_valid(name: &str) -> bool {
     (1..=MAX_LEN).contains(&name.len()) && name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c))
 }
@@ -19,7 +19,7 @@ pub(crate) fn read(metadata: &[u8]) -> Option<&str> {
     core::str::from_utf8(&rest[..len]).ok().filter(|name| is_valid(name))
 }
 
-/// Divides metadata into the object with the name, and the application's bytes. Either may be empty.
+/// Splits metadata into the JSON object and the application's data. Either may be empty.
 pub(crate) fn split(metadata: &[u8]) -> (&[u8], &[u8]) {
     if read(metadata).is_none() {
         return (&[], metadata);
@@ -30,13 +30,13 @@ pub(crate) fn split(metadata: &[u8]) -> (&[u8], &[u8]) {
     }
 }
 
-/// Undoes [`split`].
+/// The inverse of [`split`].
 pub(crate) fn join(object: &[u8], application: &[u8]) -> Vec<u8> {
     let separator: &[u8] = if object.is_empty() || application.is_empty() { &[] } else { &[0] };
     [object, separator, application].concat()
 }
 
-/// Returns the object for a valid name.
+/// Returns the JSON object for a name, or `None` if the name is invalid.
 pub(crate) fn object(name: &str) -> Option<Vec<u8>> {
     is_valid(name).then(|| [PREFIX, name.as_bytes(), SUFFIX].concat())
 }

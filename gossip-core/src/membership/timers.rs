@@ -63,7 +63,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Does the work of each probe interval.
+    /// Runs the tasks that are due once per probe interval.
     fn begin_period(&mut self, cx: &mut Cx<'_, P>) {
         if let Some(ping) = self.schedule.poll_ping(cx.now, &cx.config.membership, cx.table, cx.rng) {
             self.probe(cx, ping.target, ping.promise);
@@ -76,7 +76,7 @@ impl<P: Peer> Membership<P> {
         if cx.table.alive() < cx.table.live().len() {
             self.rejoin_if_deaf(cx);
         }
-        // A small part of a cluster has few members to look for the others, so each looks more often.
+        // A small partition has few members to search for the rest of the cluster, so each of them tries more often.
         if self.is_in_minority(cx.table) && cx.table.alive() <= cx.config.membership.suspicion.observers {
             self.ping_a_down_member(cx);
         }
@@ -91,7 +91,7 @@ impl<P: Peer> Membership<P> {
             profiles = true;
             self.intents.push(cx.stats, Target::to(peer), Intent::ProfileRequest(members));
         }
-        // A node that is alone keeps its updates. The next member that it meets starts the gossip again.
+        // A node without peers keeps its updates queued, and resumes gossiping when it meets a member.
         let is_alone = self.is_running() && cx.table.live().len() == 1;
         let updates = self.updates.len() + self.lazy.queue.len() > 0 && !is_alone;
         if updates {
@@ -102,7 +102,7 @@ impl<P: Peer> Membership<P> {
                 self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Gossip);
             }
         }
-        // The packets are not written yet, so only the next call can see whether updates are left.
+        // The packets have not been encoded yet, so only the next round can tell whether any updates remain.
         if updates || profiles {
             let config = &cx.config.membership;
             let is_urgent = updates || !self.profiles.is_stalled();

@@ -1,5 +1,5 @@
-//! The relays that a member behind NAT names. They follow its hints, so they are signed, spread and repaired with its
-//! profile, also by members that know nothing of relays.
+//! Encodes the list of relays that a member behind NAT advertises. The list is appended to its transport hints, so it
+//! is signed, gossiped and repaired with its profile, even by members without relay support.
 //!
 //! ```text
 //! hints of the transport | count 1 | short names, 4 each | observed address, or nothing | length 1 | "\0via"
@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::peer::Peer;
 
 const MARK: &[u8; 4] = b"\0via";
-/// Number of relays that a member keeps and names.
+/// Number of relays that a member maintains and advertises.
 pub(super) const RELAYS: usize = 2;
 
 #[derive(Clone, Copy, Debug)]
@@ -20,7 +20,7 @@ pub(crate) struct Advert<'a> {
 }
 
 impl<'a> Advert<'a> {
-    /// Splits the hints of a profile into those of the transport and the advert.
+    /// Splits a profile's hints into the transport's own hints and the relay advertisement.
     pub(crate) fn split(hints: &'a [u8]) -> (&'a [u8], Option<Self>) {
         let read = || {
             let (len, rest) = hints.strip_suffix(MARK)?.split_last()?;
@@ -32,7 +32,7 @@ impl<'a> Advert<'a> {
         read().unwrap_or((hints, None))
     }
 
-    /// Appends an advert to the hints of the transport.
+    /// Appends a relay advertisement to the transport's hints.
     pub(super) fn write<P: Peer>(hints: &mut Vec<u8>, relays: &[u32], observed: Option<&P>) {
         let start = hints.len();
         hints.push(relays.len() as u8);
@@ -44,12 +44,12 @@ impl<'a> Advert<'a> {
         hints.extend_from_slice(MARK);
     }
 
-    /// Short names of the relays, the nearest first.
+    /// Returns the short names of the relays, nearest first.
     pub(super) fn relays(self) -> impl Iterator<Item = u32> + use<'a> {
         self.relays.chunks_exact(4).take(RELAYS).filter_map(|name| name.try_into().ok()).map(u32::from_be_bytes)
     }
 
-    /// The address at which all its relays see the member.
+    /// Returns the member's external address, if all its relays observe the same one.
     pub(super) fn observed<P: Peer>(self) -> Option<P> {
         P::decode(self.observed).ok()
     }

@@ -1,5 +1,7 @@
-//! Tests of paths. A test has a token that depends on its path, and only the member itself can echo it. The first echo
-//! of a search decides, and a direct one replaces a relay at any time (as in ICE, RFC 8445).
+//! Path probes, which verify that a member is reachable at an address or through a relay.
+//!
+//! Each probe carries a token that is specific to its path, and that only the member itself can echo. The first echo of
+//! a search selects the path, but a direct echo always replaces a relay (as in ICE, RFC 8445).
 //!
 //! ```text
 //! A                                    B
@@ -21,10 +23,11 @@ use crate::protocol::Cx;
 use crate::wire::relay::{Path, flag};
 
 const LANES: [Lane; 2] = [Lane::Datagram, Lane::Stream];
-/// Shortest time between two tests of an address that only a packet has suggested.
+/// Minimum interval between probes to an unverified address that was learned from a packet's source.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The time by which an echo is late on every path, because the member or this node reads its packets late.
+/// Returns the extra delay that affects echoes on every path, because the member or this node is slow to read its
+/// packets.
 pub(super) fn echo_delay<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex) -> Duration {
     cx.table.ack_delay(row, cx.now).max(cx.table.paths.own_delay.lag.delay())
 }
@@ -37,7 +40,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Tests the outer address of a relay that is behind NAT itself. The next packet through it gains by that.
+    /// Probes the external address of a relay that is itself behind NAT, so that later packets can reach it directly.
     pub(super) fn look_for_relay(&mut self, cx: &mut Cx<'_, P>, relay: MemberIndex) {
         let is_recent = self.known(cx.table, relay).is_some_and(|ways| cx.now < ways.asked + RETRY);
         if is_recent || self.reaches_directly(cx.table, cx.now, relay) {
@@ -50,14 +53,14 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// The address at which a member is most likely to accept a connection.
+    /// Returns the address at which a member is most likely to accept a connection.
     pub(super) fn outer_address(cx: &Cx<'_, P>, row: MemberIndex) -> P {
         let contact = cx.table.signals.contact_address(cx.table.row(row).member.id).cloned();
         let observed = || advert(cx.table, row).and_then(|advert| advert.observed());
         contact.or_else(observed).unwrap_or_else(|| cx.table.row(row).addr.clone())
     }
 
-    /// Tests the addresses of a member by datagrams: its own, the proved one, and with `all` the suggested ones.
+    /// Sends datagram probes to a member's advertised and verified addresses and, with `all`, to its candidate address.
     pub(crate) fn test_addresses(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, flags: u8, all: bool) {
         let (own, observed) = (cx.table.row(row).addr.clone(), advert(cx.table, row).and_then(|it| it.observed()));
         let ways = self.ways(cx, row);
@@ -79,7 +82,8 @@ impl<P: Peer> Relay<P> {
         self.send_test(cx, Test { row, way, path, max_len: None });
     }
 
-    /// The token for a path: an address and its lane, or the address of a relay.
+    /// Returns the probe token for a path, which is either an address and lane, or a relay's address if `lane` is
+    /// `None`.
     fn token(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: &P, lane: Option<Lane>) -> u32 {
         let mut bytes = [0; 9 + 255];
         bytes[..8].copy_from_slice(&self.ways(cx, row).nonce.to_be_bytes());
@@ -88,7 +92,7 @@ impl<P: Peer> Relay<P> {
         (cx.hashes.body(&bytes[..9 + len]) as u32).max(1)
     }
 
-    /// Handles a PATH section. Returns whether it has ended a search with another way.
+    /// Handles a PATH section. Returns whether it completed a search by selecting a different path.
     pub(crate) fn handle_path(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -113,7 +117,7 @@ impl<P: Peer> Relay<P> {
 
     fn handle_relayed(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, relay: MemberIndex, path: &Path<P>) {
         if path.echo == 0 {
-            // A member behind NAT gets the echo through its own relay.
+            // Send the echo to a member behind NAT through its own relay.
             let is_hidden = self.is_hidden(cx.table, row);
             let way = if is_hidden { self.way(cx.table, cx.now, row, Lane::Datagram) } else { Way::Via(relay) };
             let way = if matches!(way, Way::Via(_)) {
@@ -126,7 +130,7 @@ impl<P: Peer> Relay<P> {
             }
             let echo = Path { flags: 0, token: 0, echo: path.token, addr: path.addr.clone() };
             self.send_test(cx, Test { row, way, path: echo, max_len: None });
-            // Elsewhere the way back is the way that the next packet comes.
+            // Otherwise no search is needed, because replies follow the route of the next incoming packet.
             if path.has(flag::SEARCH) && (is_hidden || self.nat.has(relay)) {
                 self.search(cx, row, false);
             }
@@ -144,7 +148,8 @@ impl<P: Peer> Relay<P> {
             ways.choose(now, relay);
             (ways.route.bound[0], ways.route.is_stream_only, ways.proved) = (None, false, None);
             ways.search.end(now);
-            // The frames were lost with the whole path, which says nothing about the connections of the relay.
+            // The earlier frames were lost because the whole path failed, which says nothing about the relay's
+            // connections.
             cx.table.stream_mut(row).handle_tested();
             self.favour(cx, relay);
         }
@@ -162,7 +167,7 @@ impl<P: Peer> Relay<P> {
         let token = self.token(cx, row, from, Some(lane));
         self.ways(cx, row).tested = Some(cx.now);
         if path.echo != 0 {
-            // A connection is the last resort of a search, so a late echo changes nothing.
+            // A stream-only path is a search's last resort, so ignore its echo once the search has ended.
             let is_late =
                 is_only && path.token != 0 && !path.has(flag::KEEP) && self.ways(cx, row).search.next.is_none();
             if path.echo != token || is_late && !self.nat.is_stream_only() {
@@ -192,14 +197,14 @@ impl<P: Peer> Relay<P> {
         let is_first = path.echo == 0;
         let repeated = if is_first { flag::KEEP | flag::STREAM_ONLY } else { flag::STREAM_ONLY };
         let flags = path.flags & repeated | if self.limit > 0 { flag::SERVES } else { 0 };
-        // A second node with this id would be at another address, too, but would not say that it is behind NAT.
+        // A node with a conflicting id would also have another address, but would not report being behind NAT.
         let may_move = is_own || is_hidden || lane == Lane::Stream;
         let token = if is_first && !is_used && may_move { token } else { 0 };
         let path = Path { flags, token, echo: path.token, addr: from.clone() };
         self.send_test(cx, Test { row, way: Way::At(from.clone(), lane), path, max_len: arrival.unsealed });
     }
 
-    /// Uses an address from which the member has echoed a test.
+    /// Switches to an address from which the member has echoed a probe.
     fn prove(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: &P, lane: Lane, is_only: bool) {
         let is_own = cx.table.row(row).addr == *addr;
         let was_direct = matches!(self.way(cx.table, cx.now, row, lane), Way::At(..));
@@ -215,7 +220,7 @@ impl<P: Peer> Relay<P> {
             }
             (ways.route.is_direct, ways.route.bound[0]) = (false, None);
         } else if is_own || !ways.route.is_direct || ways.search.next.is_some() {
-            // A connection does not outlive a move.
+            // An existing connection does not survive an address change.
             if ways.route.bound[0].as_ref().is_some_and(|old| old.addr != *addr) {
                 ways.route.bound[1] = None;
             }
@@ -228,10 +233,10 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Handles a datagram of a member behind NAT from an address that it has not proved.
+    /// Handles a datagram from an unverified address of a member behind NAT.
     pub(super) fn seen_elsewhere(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>) {
         let Arrival { row, from, told, unsealed: None, .. } = *arrival else { return };
-        // Its relay has to follow it at once, and so has everybody if it has none.
+        // The member's relay must follow the address change immediately, and so must every member if it has no relay.
         let is_urgent = told.and_then(|told| cx.table.find_live(told)).is_none_or(|relay| relay == ME);
         let (now, ways) = (cx.now, self.ways(cx, row));
         ways.seen = Some(from.clone());
@@ -241,7 +246,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Tells a member that it is seen at another address than its own. Its packet must be sealed and fresh.
+    /// Notifies a member that its observed address differs from the advertised one. The triggering packet must be
+    /// authenticated and not a replay.
     pub(crate) fn tell_address(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, from: &P) {
         if cx.now.since(self.budget.noticed) >= PAUSE {
             self.budget.noticed = cx.now;

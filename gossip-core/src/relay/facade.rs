@@ -1,4 +1,4 @@
-//! Routes as the application sees them.
+//! The public view of how this node reaches each member.
 
 use alloc::vec::Vec;
 
@@ -10,26 +10,30 @@ use crate::membership::{ME, MemberIndex, Status, Table};
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Number of looks for a second relay, the open one included, after which the first counts as the only one.
+/// Number of attempts to find a second relay, including the current one, after which the first is reported as the only
+/// one.
 const LOOKS: u8 = 3;
 
-/// How a node reaches a member that it does not simply reach at its address, from [`crate::Node::route`].
+/// How a node reaches a member for which plain delivery to the advertised address does not apply. It is returned by
+/// [`crate::Node::route`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Route<P> {
-    /// The member that relays the packets, if they need one.
+    /// The member that relays the packets, if a relay is in use.
     pub via: Option<NodeId>,
-    /// The observed address that is used in place of the member's own. For this node: where its best relay sees it.
+    /// The observed address that is used instead of the advertised one. For this node, the address that its best relay
+    /// observes.
     pub addr: Option<P>,
-    /// Whether all packets take the stream lane.
+    /// Whether all packets use the stream lane.
     pub is_stream_only: bool,
-    /// Whether the member says that others cannot reach it at its address.
+    /// Whether the member reports that it is unreachable at its advertised address.
     pub is_behind_nat: bool,
-    /// The live relays that the member names.
+    /// The live relays that the member advertises.
     pub relays: Vec<NodeId>,
-    /// Whether the member is alive, but no way to it was found. For this node: it has no relay, but needs one.
+    /// Whether the member is alive but no path to it has been found. For this node, whether it needs a relay and has
+    /// none.
     pub is_unreachable: bool,
-    /// Whether no other relay than `via` is known to reach the member. For this node: it has one relay, and needs it.
+    /// Whether `via` is the only relay known to reach the member. For this node, whether it depends on a single relay.
     pub is_only_way: bool,
 }
 
@@ -43,7 +47,7 @@ impl<P: Peer> Relay<P> {
         let id = |row: MemberIndex| table.live_row(row).map(|row| row.member.id);
         if row == ME {
             let relays: Vec<NodeId> = self.nat.best().filter_map(id).collect();
-            // The only other member needs no relay.
+            // In a two-member cluster, the peer needs no relay to reach this node.
             let has_others = table.live().len() > 2;
             return self.nat.needs_relays().then(|| Route {
                 via: None,

@@ -1,4 +1,5 @@
-//! Tests of the stream lane to members whose frames take a detour. They end the detour once a connection works.
+//! Probes the stream lane to members whose frames are being relayed or fragmented (a *detour*), and ends the detour
+//! once a direct connection works.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -11,10 +12,10 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Shortest time between two tries to connect to a member whose frames take a detour.
+/// Minimum interval between connection attempts to a member whose frames take a detour.
 const TEST_PAUSE: Duration = Duration::from_secs(30);
 
-/// The schedule of those tries for one member.
+/// The schedule of connection attempts for one member.
 #[derive(Debug, Default)]
 pub(super) struct StreamTests {
     allowed_from: Instant,
@@ -22,7 +23,7 @@ pub(super) struct StreamTests {
 }
 
 impl<P: Peer> Relay<P> {
-    /// Handles frames that got no answer, and allows the next test at once. Returns whether they take a detour.
+    /// Handles unacknowledged frames, and allows the next probe immediately. Returns whether frames now take a detour.
     pub(super) fn frame_lost(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) -> bool {
         if cx.table.live_row(row).is_none() {
             return false;
@@ -30,7 +31,7 @@ impl<P: Peer> Relay<P> {
         let is_relayed = matches!(self.way(cx.table, cx.now, row, Lane::Datagram), Way::Via(_));
         let stream = cx.table.stream_mut(row);
         if is_relayed && stream.is_doubted(cx.now) {
-            // Pieces have failed too, and no test covers the connections of a relay.
+            // Fragments have failed too, and no probe covers a relay's connections, so try streams again.
             stream.handle_tested();
         } else {
             stream.handle_unanswered(cx.now);
@@ -39,18 +40,19 @@ impl<P: Peer> Relay<P> {
         matches!(self.way(cx.table, cx.now, row, Lane::Stream), Way::Via(_))
     }
 
-    /// Notes a frame that goes through a relay, or that goes or comes in pieces.
+    /// Records that a frame was relayed, or was sent or received in fragments.
     pub(crate) fn frame_detoured(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
         let (now, wait) = (cx.now, cx.config.membership.probe_timeout);
         let tests = &mut self.ways(cx, row).stream_tests;
         if tests.allowed_from <= now {
-            // A test must not overtake this frame: sealed frames count only in their order.
+            // Delay the probe so that it does not overtake this frame, because encrypted frames are accepted only in
+            // order.
             tests.next.get_or_insert(now + wait);
             tests.allowed_from = now + TEST_PAUSE;
         }
     }
 
-    /// Tries a connection to the members whose frames take a detour although their datagrams go directly.
+    /// Tries to connect to the members whose frames take a detour although datagrams reach them directly.
     pub(super) fn test_streams(&mut self, cx: &mut Cx<'_, P>) {
         let is_due = |ways: &mut Ways<P>| ways.stream_tests.next.take_if(|at| *at <= cx.now).is_some();
         let due: Vec<MemberIndex> =

@@ -1,21 +1,22 @@
-//! Paths around cut links and NAT, through one other member.
+//! Routes packets around broken links and NAT by relaying them through one other member.
 //!
-//! This layer lies below the protocols. They address a member by the address in its record, and this layer chooses the
-//! way: that address, another one that the member has proved, a connection, or a relay. Packets that arrive by such a
-//! way are handed on as if they came from the address in the record. A node that reaches everybody keeps no state here.
+//! This layer sits below the protocols. They send to a member's advertised address, and this layer selects the next
+//! hop: that address, another verified address, a connection, or a relay. Incoming packets are passed up as if they
+//! came from the advertised address. A node that can reach every member directly keeps no state here.
 //!
-//! ```text
-//! route    the way to each member, and what arriving packets say about it
-//! echo     the test of one path
-//! search   tests after silence
-//! retry    tests to return to the direct path
-//! frames   pieces in place of a stream that loses frames
-//! nat      the relays of this node, if others cannot reach it
-//! advert   those relays in the profile
-//! queue    relayed bytes, their limit, and packets in pieces
-//! ```
+//! | module | purpose |
+//! |---|---|
+//! | `route` | selects the next hop for each member, and learns routes from incoming packets |
+//! | `echo` | probes a single path |
+//! | `search` | searches for a path when a member stops responding |
+//! | `retry` | retries the direct path while a relay is in use |
+//! | `frames` | falls back to fragments when a connection loses frames |
+//! | `nat` | maintains this node's own relays if it is unreachable |
+//! | `advert` | advertises those relays in the profile |
+//! | `queue` | queues and rate-limits relayed packets |
+//! | `pieces` | reassembles fragmented packets |
 //!
-//! Only answers of the member itself count for failure detection, so a relay cannot hide a crash.
+//! Failure detection counts only a member's own responses, so a relay cannot mask a crash.
 
 mod advert;
 mod echo;
@@ -54,69 +55,70 @@ use crate::time::{Instant, earliest};
 use crate::wire::Sender;
 use crate::wire::relay::{Carried, Path};
 
-/// Number of bytes per second that members and the nodes of the UDP adapters relay for others by default.
+/// The default rate limit, in bytes per second, for the traffic that members and the UDP adapters' nodes relay for
+/// others.
 pub const DEFAULT_RELAY_LIMIT: u64 = 16 << 20;
-/// Interval of the upkeep of all routes.
+/// The interval of periodic route maintenance.
 const SWEEP: Duration = Duration::from_secs(1);
-/// Maximum number of queued tests, and of addresses that join over the stream lane.
+/// Maximum number of queued path probes, and of addresses that are joining over the stream lane.
 const MAX_WAITING: usize = 256;
-/// Number of waiting pieces of own frames at which no further frame is made.
+/// No new frames are built while this many fragments of this node's own frames are queued.
 const MAX_OWN_PIECES: usize = 32;
-/// How long the packets of a join keep to the stream lane.
+/// How long the packets of a join handshake stay on the stream lane.
 const JOIN_BY_STREAM: Duration = Duration::from_secs(3);
 
-/// A PATH section to send.
+/// A queued path probe or echo.
 #[derive(Debug)]
 pub(crate) struct Test<P> {
     pub(crate) row: MemberIndex,
     pub(crate) way: Way<P>,
     pub(crate) path: Path<P>,
-    /// Maximum length of the packet, if anybody could have caused it.
+    /// The packet's anti-amplification size limit, if it responds to an unauthenticated packet.
     pub(crate) max_len: Option<u32>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Relay<P> {
-    /// Whether there is any state. If not, packets pass this layer by.
+    /// Whether this layer has any state. If not, packets bypass it.
     active: bool,
-    /// Whether any member was seen to be behind NAT.
+    /// Whether any member is known to be behind NAT.
     knows_hidden: bool,
     routes: BTreeMap<MemberIndex, Box<Ways<P>>>,
-    /// Members with an open search.
+    /// The members for which a path search is running.
     searched: Vec<MemberIndex>,
-    /// Relays that worked, the last one first. At first it is the contact.
+    /// Relays that have worked, most recent first. Initially this is the contact through which the node joined.
     favourites: Vec<MemberIndex>,
     budget: search::Budget,
     nat: Nat<P>,
-    /// Addresses with which a join runs over the stream lane, and until when.
+    /// The addresses that are joining over the stream lane, with their expiry times.
     joining: Vec<(P, Sender, Instant)>,
-    /// The sender of the last frame that belongs to a join or to a member behind NAT.
+    /// The sender of the most recent frame that belonged to a join or came from a member behind NAT.
     guest: Option<P>,
-    /// Bytes per second relayed for all members together.
+    /// The total rate limit for relayed traffic, in bytes per second.
     limit: u64,
     bucket: Bucket,
     partials: Partials,
-    /// Relayed packets teach no route before this time.
+    /// Routes are not learned from relayed packets before this time.
     deaf_until: Instant,
     sweep_at: Instant,
     timer: Option<Instant>,
-    /// When a packet was queued for each lane, unless that lane was polled since.
+    /// For each lane, when a packet was queued, or `None` if the lane has been polled since.
     pub(crate) unpolled: [Option<Instant>; 2],
     pub(crate) tests: VecDeque<Test<P>>,
-    /// Datagrams that do not wait for the uplink, those that do, and frames.
+    /// The outgoing queues: urgent datagrams, datagrams that wait for uplink capacity, and frames.
     pub(crate) urgent: Queue<P>,
     patient: Queue<Wrapper<P>>,
     pub(crate) frames: Queue<P>,
-    /// Number of patient datagrams with pieces of this node's own frames.
+    /// Number of deferred datagrams that carry fragments of this node's own frames.
     own_pieces: usize,
-    /// Whether a queued datagram goes before this node's own packets. They take turns.
+    /// Whether a queued datagram is sent before this node's own packets. The two alternate.
     pub(crate) has_turn: bool,
-    /// Number of the last packet that was sent in pieces.
+    /// The id of the most recently fragmented packet.
     pub(crate) pieces: u16,
-    /// The packet inside the one that is being handled, and its sender, relay and lane.
+    /// The packet encapsulated in the one being handled, and its sender, relay and lane.
     pub(crate) inner: Vec<u8>,
     pub(crate) delivery: Option<(MemberIndex, MemberIndex, Lane)>,
-    /// Scratch memory for the packet around another one.
+    /// A scratch buffer for building the outer packet.
     pub(crate) outer: Vec<u8>,
 }
 
@@ -179,7 +181,7 @@ impl<P: Peer> Relay<P> {
         self.active && (self.has_urgent() || !self.patient.is_empty())
     }
 
-    /// Adds a finished packet to its queue. Returns whether there was room.
+    /// Queues an encoded packet. Returns false if the queue is full.
     pub(crate) fn queue(&mut self, now: Instant, to: P, lane: Lane, packet: &[u8]) -> bool {
         self.wake(now + SWEEP);
         self.unpolled[lane as usize] = Some(now);
@@ -189,7 +191,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Adds bytes that wait for the uplink. Returns whether there was room.
+    /// Queues a payload until the uplink has capacity. Returns false if the queue is full.
     pub(crate) fn queue_patient(&mut self, now: Instant, wrapper: Wrapper<P>, bytes: &[u8]) -> bool {
         self.wake(now + SWEEP);
         self.unpolled[Lane::Datagram as usize] = Some(now);
@@ -198,7 +200,7 @@ impl<P: Peer> Relay<P> {
         has_room
     }
 
-    /// Moves the oldest bytes that wait for the uplink into `bytes`.
+    /// Dequeues the oldest deferred payload into `bytes`.
     pub(crate) fn pop_patient(&mut self, now: Instant, bytes: &mut Vec<u8>) -> Option<Wrapper<P>> {
         let wrapper = self.patient.pop_with(|wrapper, queued| {
             queued.clone_into(bytes);
@@ -211,18 +213,19 @@ impl<P: Peer> Relay<P> {
         Some(wrapper)
     }
 
-    /// Whether the protocols should keep their frames, because the pieces of earlier ones still wait.
+    /// Whether the protocols should stop building frames, because the fragments of earlier ones are still queued.
     pub(crate) fn holds_frames_back(&self) -> bool {
         self.own_pieces >= MAX_OWN_PIECES
     }
 
-    /// Makes sure that the timers run by this time.
+    /// Activates this layer, and ensures that its timer fires no later than `at`.
     pub(crate) fn wake(&mut self, at: Instant) {
         self.active = true;
         self.timer = earliest([self.timer, Some(at)]);
     }
 
-    /// Acts on the observations of the protocols. `on_pieces` gets the members whose frames have to be sent again.
+    /// Processes the signals from the protocols. `on_pieces` is called for each member whose frames must be
+    /// retransmitted.
     pub(crate) fn settle(&mut self, cx: &mut Cx<'_, P>, on_pieces: &mut dyn FnMut(&mut Cx<'_, P>, MemberIndex)) {
         while let Some(signal) = cx.table.signals.raised.pop() {
             match signal {
@@ -249,7 +252,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// `has_room` means that the uplink has room for more than probes.
+    /// Runs the due timers. `has_room` indicates that the uplink has capacity for more than probes.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, has_room: bool) {
         self.unpolled = [None; 2];
         if self.timer.take_if(|timer| *timer <= cx.now).is_none() || !membership.accepts_commands() {
@@ -269,7 +272,7 @@ impl<P: Peer> Relay<P> {
         self.active = self.timer.is_some() || self.knows_hidden;
     }
 
-    /// Notes a frame of a join. The answers have to take the same lane.
+    /// Records that a join arrived over the stream lane, so that the responses use the same lane.
     pub(crate) fn joins_by_stream(&mut self, now: Instant, addr: &P, sender: Sender) {
         self.joining.retain(|(other, ..)| other != addr);
         if self.joining.len() == MAX_WAITING {
@@ -280,7 +283,7 @@ impl<P: Peer> Relay<P> {
         self.wake(now + JOIN_BY_STREAM);
     }
 
-    /// Notes a datagram of a join. The connection of an earlier node at that address is gone.
+    /// Records that a join arrived as a datagram. Any connection from a previous node at that address is obsolete.
     pub(crate) fn joins_by_datagram(&mut self, addr: &P, sender: Sender) {
         self.joining.retain(|(other, earlier, _)| other != addr || *earlier == sender);
     }
@@ -298,7 +301,8 @@ impl<P: Peer> Relay<P> {
         self.guest.as_ref() == Some(addr)
     }
 
-    /// Puts a carried packet into [`Self::inner`]. Returns false while pieces of it are missing.
+    /// Extracts an encapsulated packet into [`Self::inner`]. Returns false if it is rejected or fragments are still
+    /// missing.
     pub(crate) fn unpack(&mut self, cx: &mut Cx<'_, P>, hop: MemberIndex, carried: &Carried<'_>) -> bool {
         if carried.piece.map_or(carried.bytes.len(), |piece| piece.total) > cx.budget.relay {
             cx.stats.relay_refused += 1;
@@ -309,7 +313,7 @@ impl<P: Peer> Relay<P> {
             self.inner.extend_from_slice(carried.bytes);
             return true;
         };
-        // Other members may allow longer packets, and seals add to them.
+        // Allow some slack, because other members may have a higher size limit and encryption adds overhead.
         if piece.total > cx.config.transport.stream.unwrap_or(0).max(1 << 16) + SMALL {
             cx.stats.relay_refused += 1;
             return false;
@@ -318,7 +322,8 @@ impl<P: Peer> Relay<P> {
         self.partials.add(cx.now, hop, piece, carried.bytes, &mut self.inner)
     }
 
-    /// Whether to relay a packet of this length now. One member can use half of the limit.
+    /// Whether the rate limit allows relaying a packet of `len` bytes now. One member can use at most half of the
+    /// limit.
     pub(crate) fn admits(&mut self, cx: &mut Cx<'_, P>, from: MemberIndex, len: usize) -> bool {
         let (now, limit) = (cx.now, self.limit);
         if limit == 0 {
@@ -340,7 +345,7 @@ impl<P: Peer> Relay<P> {
     }
 }
 
-/// Moves or adds an item to the front of a list of limited length.
+/// Moves or inserts an item at the front of a list, and truncates the list to `limit`.
 fn put_first<T: PartialEq>(list: &mut Vec<T>, item: T, limit: usize) {
     list.retain(|other| *other != item);
     list.insert(0, item);

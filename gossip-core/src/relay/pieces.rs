@@ -1,4 +1,4 @@
-//! Packets that arrive in pieces.
+//! Reassembles packets that were fragmented for relaying or for sending as datagrams.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -10,14 +10,15 @@ use crate::membership::MemberIndex;
 use crate::time::Instant;
 use crate::wire::relay::Piece;
 
-/// One relay may carry the pieces of all senders. [`MIN_PIECE`] limits the number of pieces.
+/// One relay may carry the fragments of all senders, so it can use the whole limit. [`MIN_PIECE`] bounds the number of
+/// fragments.
 const LIMITS: ReassemblyLimits = ReassemblyLimits { messages: 32, messages_per_sender: 32, pieces: usize::MAX };
 /// Time after which an incomplete packet is dropped.
 const LIFETIME: Duration = Duration::from_secs(5);
-/// Minimum length of all pieces but the last.
+/// Minimum length of every fragment except the last.
 const MIN_PIECE: usize = 256;
 
-/// Packets of which some pieces have arrived, by the member that made the last hop.
+/// Partially received packets, keyed by the member that sent the last hop.
 #[derive(Debug)]
 pub(super) struct Partials(Reassembly<MemberIndex>);
 
@@ -26,13 +27,13 @@ impl Partials {
         Self(Reassembly::new(LIMITS))
     }
 
-    /// As [`Self::new`], for as many of the usual frames as fit into `bytes`, and at least one packet.
+    /// Like [`Self::new`], but limited to the number of default-size frames that fit in `bytes`, and at least one.
     pub(super) fn within(bytes: usize) -> Self {
         let messages = (bytes / TransportConfig::FRAME).clamp(1, LIMITS.messages);
         Self(Reassembly::new(ReassemblyLimits { messages, ..LIMITS }))
     }
 
-    /// Adds a piece. If it was the last one, puts the packet into `whole` and returns true.
+    /// Adds a fragment. If it completes the packet, writes the packet to `whole` and returns true.
     pub(super) fn add(&mut self, now: Instant, hop: MemberIndex, at: Piece, bytes: &[u8], whole: &mut Vec<u8>) -> bool {
         let Piece { number, offset, total } = at;
         if bytes.len() < MIN_PIECE && offset + bytes.len() < total {

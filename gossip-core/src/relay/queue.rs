@@ -1,4 +1,4 @@
-//! Packets that wait as bytes, and the limit on relayed traffic.
+//! The relay layer's packet queues, and the rate limiter for relayed traffic.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -8,28 +8,28 @@ use crate::membership::MemberIndex;
 use crate::time::{Instant, Throttle};
 use crate::wire::relay::Carried;
 
-/// Packets up to this length count as probes or answers. They do not wait behind longer ones.
+/// Packets up to this size are treated as probes or acks, and are not queued behind larger ones.
 pub(crate) const SMALL: usize = 256;
 /// Maximum number of bytes in one queue. Further packets are dropped.
 const MAX_QUEUED: usize = 2 << 20;
-/// Memory that an empty queue keeps.
+/// The capacity that an empty queue retains, in bytes.
 const KEPT: usize = 16 << 10;
 
-/// The packet around bytes that wait for the uplink. It is sealed only when it leaves. Urgent packets overtake it, and
-/// its receiver would take a number that far behind theirs for a replay.
+/// The header for a payload that is waiting for uplink capacity. The packet is encrypted only when it is sent. Urgent
+/// packets overtake it, so an earlier packet number could fall outside the receiver's replay window.
 #[derive(Debug)]
 pub(crate) struct Wrapper<P> {
     pub(crate) to: P,
-    /// The member at that address, and its short name.
+    /// The row and short name of the member at that address.
     pub(crate) hop: (MemberIndex, u32),
     pub(crate) tag: u8,
-    /// The section, without its bytes.
+    /// The section, without its payload.
     pub(crate) section: Carried<'static>,
-    /// Whether the bytes belong to a frame of this node.
+    /// Whether the payload is part of one of this node's own frames.
     pub(crate) is_own_frame: bool,
 }
 
-/// Packets and where each goes, oldest first, in one buffer.
+/// A FIFO queue of packets and their destinations, backed by a single byte buffer.
 #[derive(Debug)]
 pub(crate) struct Queue<P> {
     packets: VecDeque<(P, usize)>,
@@ -52,7 +52,7 @@ impl<P> Queue<P> {
         self.packets.is_empty()
     }
 
-    /// Adds a packet. Returns whether there was room.
+    /// Appends a packet. Returns false if the queue is full.
     pub(crate) fn push(&mut self, to: P, packet: &[u8]) -> bool {
         let has_room = self.bytes.len() - self.start + packet.len() <= self.max_bytes;
         if has_room {
@@ -82,20 +82,20 @@ impl<P> Queue<P> {
         core::iter::from_fn(|| self.pop_with(&mut copy)).flatten().next()
     }
 
-    /// Returns the memory of a past burst.
+    /// Releases the memory left over from a burst.
     pub(super) fn shrink(&mut self) {
         self.bytes.shrink_to(KEPT);
         self.packets.shrink_to(KEPT / SMALL);
     }
 }
 
-/// A token bucket that holds the bytes of one second.
+/// A token bucket with a burst size of one second.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Bucket(Throttle);
 
 impl Bucket {
-    /// Takes the bytes of a packet, if they are there. The last quarter is kept for small packets, so that a large
-    /// transfer does not make its members look down.
+    /// Consumes tokens for a packet if enough are available. The last quarter of the bucket is reserved for small
+    /// packets, so that a large transfer cannot starve probes and make its endpoints appear down.
     pub(super) fn take(&mut self, now: Instant, len: usize, rate: u64) -> bool {
         let reach = Duration::from_millis(if len <= SMALL { 1000 } else { 750 });
         let has_room = rate > 0 && self.0.debt(now) < reach;

@@ -1,4 +1,4 @@
-//! Tests of better paths while a relay is in use: the direct path, and a second relay.
+//! While a member is reached through a relay, periodically retries the direct path and looks for a second relay.
 
 use core::time::Duration;
 
@@ -12,14 +12,15 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Shortest time between two tests of the direct path, and the longest for a cut link and for a member behind NAT.
+/// The minimum interval between retries of the direct path, and the maximum for a broken link and for a member behind
+/// NAT.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
 const RETRY_CUT: Duration = Duration::from_secs(12);
 const RETRY_HIDDEN: Duration = Duration::from_secs(600);
-/// Number of packets to a member behind NAT that make a test of other paths worth its bytes.
+/// Number of packets that must be sent to a member behind NAT before probing other paths is worthwhile.
 const USES: u8 = 4;
 
-/// The schedule of the tests of the direct path.
+/// The backoff state for retrying the direct path.
 #[derive(Debug, Default)]
 pub(super) struct Retry {
     at: Instant,
@@ -33,19 +34,20 @@ impl Retry {
     }
 }
 
-/// A look for a second relay to a member behind a cut.
+/// The search for a second relay to a member whose direct link is broken.
 #[derive(Debug)]
 pub(super) struct Survey {
     pub(super) row: MemberIndex,
     pub(super) relay: MemberIndex,
     at: Instant,
     pause: Duration,
-    /// Number of looks since one found another relay.
+    /// Number of attempts since another relay was last found.
     pub(super) misses: u8,
 }
 
 impl<P: Peer> Relay<P> {
-    /// Notes a packet that cannot go to a member as a plain datagram, and tests better paths if that is due.
+    /// Records a packet that could not be sent to a member as a plain datagram, and probes for better paths if that is
+    /// due.
     pub(crate) fn detoured(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
         let (now, uses) = (cx.now, if self.is_hidden(cx.table, row) { USES } else { 0 });
         let retry = &mut self.ways(cx, row).retry;
@@ -55,7 +57,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Tests the direct path that has waited longest, so that a link that has healed is noticed without traffic.
+    /// Retries the most overdue direct path, so that a recovered link is noticed even without traffic.
     pub(super) fn retry_oldest(&mut self, cx: &mut Cx<'_, P>) {
         let due = self.routes.iter().filter(|(_, ways)| ways.route.via.is_some() && ways.retry.at <= cx.now);
         let cut = due.filter(|(row, _)| !self.is_hidden(cx.table, **row));
@@ -71,7 +73,7 @@ impl<P: Peer> Relay<P> {
         let (factor, longest) = if is_hidden { (4, RETRY_HIDDEN) } else { (2, RETRY_CUT) };
         let pause = (ways.retry.pause * factor).clamp(RETRY, longest);
         ways.retry = Retry { at: now + pause, pause, uses: 0 };
-        // The relay that is nearest to the member need not be the best one from here.
+        // The relay nearest to the member is not necessarily the best one for this node, so race two of them.
         if ways.route.via.is_none() && named.iter().any(|relay| *relay != named[0]) {
             ways.search.is_race = true;
             let others = named.iter().filter(|relay| **relay != named[0]).take(1);
@@ -82,25 +84,26 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Looks for a second relay across a cut, at growing intervals.
+    /// Looks for a second relay around a broken link, with exponential backoff.
     pub(super) fn survey(&mut self, cx: &mut Cx<'_, P>) {
         let cut = |row: MemberIndex| self.known(cx.table, row)?.route.via.filter(|_| !self.is_hidden(cx.table, row));
         let holds = self.budget.survey.as_ref().is_some_and(|survey| cut(survey.row) == Some(survey.relay));
         if !holds {
             let first = self.routes.keys().find_map(|row| Some((*row, cut(*row)?)));
             self.budget.survey = first.map(|(row, relay)| {
-                // The direct path gets time for two tests.
+                // Allow time for two probes of the direct path first.
                 let at = cx.now + RETRY.max(echo_delay(cx, row)) * 2;
                 Survey { row, relay, at, pause: RETRY / 2, misses: 0 }
             });
         }
         let Some(survey) = self.budget.survey.as_ref().filter(|survey| survey.at <= cx.now) else { return };
-        // If only a connection reaches the relay, this node may get no datagrams at all. Then it needs relays of its own.
+        // If the relay is reachable only over a connection, this node may receive no datagrams at all, and would need
+        // its own relays.
         let (row, relay) = (survey.row, survey.relay);
         if !self.nat.is_hidden() && self.known(cx.table, relay).is_some_and(|ways| ways.route.is_stream_only) {
             self.doubt_address(cx.now, row);
         }
-        // Searches need the budget more.
+        // Leave enough of the probe budget for searches, which are more important.
         if self.budget.unproved.debt(cx.now) <= WIDE_COST * WIDE as u32 && self.test_unproved(cx, row, &[relay], 0) {
             if let Some(survey) = &mut self.budget.survey {
                 survey.pause = gossip_collections::doubled(survey.pause, RETRY_HIDDEN / 4);

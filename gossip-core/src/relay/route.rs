@@ -1,4 +1,5 @@
-//! The way to each member that is not simply reached at its address, and what arriving packets say about that way.
+//! Stores the route to each member that is not simply reachable at its advertised address, and learns routes from
+//! incoming packets.
 
 use alloc::boxed::Box;
 use core::time::Duration;
@@ -19,73 +20,76 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// How long relayed packets that were on their way do not undo the return to the direct path.
+/// After switching back to the direct path, relayed packets that were still in flight do not change the route for this
+/// long.
 const HOLD: Duration = Duration::from_secs(2);
-/// Time after which the state for a member is dropped if it holds nothing that is needed.
+/// The idle time after which a member's routing state is dropped, unless it is still needed.
 const IDLE: Duration = Duration::from_secs(30);
-/// Number of relays remembered that worked.
+/// Number of recently successful relays that are remembered.
 const FAVOURITES: usize = 3;
 
-/// The way that a packet takes.
+/// The next hop for an outgoing packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Way<P> {
-    /// Straight to an address.
+    /// Send the packet directly to an address.
     At(P, Lane),
-    /// Inside a packet to a relay. If that is the receiver itself, a frame goes in pieces as datagrams.
+    /// Encapsulate the packet and send it to a relay. If the relay is the destination itself, the frame is fragmented
+    /// into datagrams.
     Via(MemberIndex),
 }
 
-/// A packet that a live member is known to have made.
+/// Describes how a packet from a known live member arrived.
 #[derive(Debug)]
 pub(crate) struct Arrival<'a, P> {
     pub(crate) row: MemberIndex,
-    /// Its observed source, and its lane.
+    /// The packet's observed source address and lane.
     pub(crate) from: &'a P,
     pub(crate) lane: Lane,
     pub(crate) relay: Option<MemberIndex>,
-    /// Whether it only tests its way. The sender may find a better one, so the way back stays as it is.
+    /// Whether the packet is only a path probe. The sender may still find a better path, so the return route is not
+    /// changed.
     pub(crate) is_test: bool,
-    /// The relay that the sender names, if it is behind NAT.
+    /// The relay that the sender advertises, if it is behind NAT.
     pub(crate) told: Option<u32>,
-    /// Its length, if it is not sealed. An answer to its source must not be longer.
+    /// The packet's length if it is unauthenticated. To prevent amplification, the response must not be longer.
     pub(crate) unsealed: Option<u32>,
 }
 
-/// All that is known about the ways to one generation of a member.
+/// The routing state for one generation of a member.
 #[derive(Debug)]
 pub(super) struct Ways<P> {
     member: Identity,
     pub(super) route: Route<P, MemberIndex>,
-    /// When the direct path was given up.
+    /// When the direct path was abandoned.
     cut_at: Instant,
-    /// The relay that the member named last. Only members behind NAT name one.
+    /// The relay most recently advertised in the member's packets. Only members behind NAT advertise one.
     pub(super) told: Option<u32>,
-    /// Version of the profile when `via` and `told` were learnt.
+    /// The member's profile version when `via` and `told` were learned.
     version: u64,
-    /// Another address at which the member may be.
+    /// An unverified candidate address for the member.
     pub(super) seen: Option<P>,
-    /// The secret behind the tokens of tests.
+    /// The secret from which probe tokens are derived.
     pub(super) nonce: u64,
-    /// When a test was last sent, and when a direct one was last answered.
+    /// When a probe was last sent, and when a direct one was last echoed.
     pub(super) asked: Instant,
     pub(super) proved: Option<Instant>,
-    /// When a test last arrived without a relay.
+    /// When a probe last arrived directly from the member.
     pub(super) tested: Option<Instant>,
     pub(super) used: Instant,
     pub(super) search: Search,
     pub(super) retry: Retry,
     pub(super) stream_tests: StreamTests,
-    /// Limits the packets that are relayed for this member.
+    /// The rate limit for packets relayed on behalf of this member.
     pub(super) bucket: Bucket,
 }
 
 impl<P: Peer> Ways<P> {
-    /// Whether the member is known to put pieces together. Those of 0.1 do not.
+    /// Whether the member is known to support reassembly. Versions up to 0.1.1 do not.
     fn takes_pieces(&self) -> bool {
         self.tested.is_some() || self.told.is_some()
     }
 
-    /// Sends through a relay from now on.
+    /// Routes subsequent packets through `relay`.
     pub(super) fn choose(&mut self, now: Instant, relay: MemberIndex) {
         if self.route.use_relay(relay).is_none() && self.told.is_none() {
             (self.retry, self.cut_at) = (Retry::soon(now), now);
@@ -98,7 +102,7 @@ pub(super) fn advert<P: Peer>(table: &Table<P>, row: MemberIndex) -> Option<Adve
 }
 
 impl<P: Peer> Relay<P> {
-    /// The state for a live member. It begins anew with each generation.
+    /// Returns the routing state for a live member, creating it if necessary. It is reset for each new generation.
     pub(super) fn ways(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) -> &mut Ways<P> {
         self.wake(cx.now + SWEEP);
         let (member, version) = (cx.table.row(row).member, cx.table.hints(row).0);
@@ -138,12 +142,12 @@ impl<P: Peer> Relay<P> {
         (table.live_row(row)?.member == ways.member).then_some(ways)
     }
 
-    /// Whether a member says that it is reached through relays.
+    /// Whether a member reports that it must be reached through relays.
     pub(crate) fn is_hidden(&self, table: &Table<P>, row: MemberIndex) -> bool {
         advert(table, row).is_some() || self.known(table, row).is_some_and(|ways| ways.told.is_some())
     }
 
-    /// The live relays that a member names, without this node.
+    /// Returns the live relays that a member advertises, excluding this node.
     pub(super) fn named<'t>(
         &self,
         table: &'t Table<P>,
@@ -154,13 +158,13 @@ impl<P: Peer> Relay<P> {
         names.filter_map(|name| table.find_live(name)).filter(move |relay| *relay != ME && *relay != row)
     }
 
-    /// Whether a member is not behind NAT, or has proved an address.
+    /// Whether a member is reachable without a relay, because it is not behind NAT or has a verified address.
     pub(super) fn reaches_directly(&self, table: &Table<P>, now: Instant, row: MemberIndex) -> bool {
         !self.is_hidden(table, row)
             || self.known(table, row).is_some_and(|ways| ways.route.needs_no_relay(now, Lane::Datagram))
     }
 
-    /// Chooses the way for a packet that was made for a lane.
+    /// Selects the next hop for a packet that was built for `lane`.
     pub(crate) fn way(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> Way<P> {
         let ways = self.known(table, row);
         let wanted = table.preferred_lane(row, now, lane);
@@ -178,7 +182,7 @@ impl<P: Peer> Relay<P> {
         if ways.is_none() && !self.nat.is_stream_only() {
             return Way::At(table.row(row).addr.clone(), lane);
         }
-        // A node that has nothing to do with relays keeps to the stream lane, as those of 0.1 do.
+        // A node that neither provides nor uses relays keeps frames on the stream lane, as versions up to 0.1.1 do.
         let has_pieces =
             (self.limit > 0 || table.paths.connectivity.uses_relays()) && ways.is_some_and(Ways::takes_pieces);
         match self.leg(table, now, row, wanted) {
@@ -188,7 +192,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// The address and lane by which a member is reached without a relay. `lane` is the preferred one.
+    /// Returns the address and lane for reaching a member without a relay, using `lane` if possible.
     pub(crate) fn leg(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> (P, Lane) {
         let (ways, own) = (self.known(table, row), &table.row(row).addr);
         let wants_stream = lane == Lane::Stream || ways.is_some_and(|ways| ways.route.is_stream_only);
@@ -198,13 +202,13 @@ impl<P: Peer> Relay<P> {
         }
         match ways.filter(|ways| !ways.route.is_direct).and_then(|ways| ways.route.bound[0].as_ref()) {
             Some(binding) => (binding.addr.clone(), Lane::Datagram),
-            // A member behind NAT may answer datagrams at its address, and still accept no connection.
+            // A member behind NAT may respond to datagrams at its address, yet accept no connections.
             None if !table.may_take_frames(row, now) || self.is_hidden(table, row) => (own.clone(), Lane::Datagram),
             None => (own.clone(), lane),
         }
     }
 
-    /// A member to ask in place of one whose profile is missing, because that profile may name the only way to it.
+    /// Returns another member to ask for a missing profile, because the profile may list the only route to its owner.
     pub(crate) fn informant(&self, cx: &mut Cx<'_, P>, row: MemberIndex) -> Option<MemberIndex> {
         let table = &*cx.table;
         let is_known = |row| table.hints(row).0 > 0 || self.known(table, row).is_some_and(|ways| ways.told.is_some());
@@ -216,19 +220,19 @@ impl<P: Peer> Relay<P> {
         table.sample(cx.rng, 1, is_known).first().copied().filter(|_| cx.rng.below(2) == 0).or(favourite)
     }
 
-    /// Notes a datagram from a member's own address that names no relay, though it would if the member had any.
+    /// Records a datagram from a member's advertised address that names no relay, which shows that the member has none.
     pub(crate) fn heard_openly(&mut self, row: MemberIndex) {
         if let Some(ways) = self.routes.get_mut(&row).filter(|ways| ways.told.is_some()) {
             (ways.told, ways.route.via) = (None, None);
         }
     }
 
-    /// Whether a member has proved that it sends from this address.
+    /// Whether this is a verified source address of the member.
     pub(crate) fn is_bound(&self, table: &Table<P>, row: MemberIndex, addr: &P, lane: Lane) -> bool {
         self.known(table, row).is_some_and(|ways| ways.route.is_bound(addr, lane))
     }
 
-    /// Learns from a packet how its sender can be answered.
+    /// Learns the return route from an incoming packet.
     pub(crate) fn arrived(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>) {
         let Arrival { row, from, lane, relay, told, .. } = *arrival;
         let is_elsewhere = cx.table.row(row).addr != *from;
@@ -238,12 +242,13 @@ impl<P: Peer> Relay<P> {
         if relay.is_none() && told.is_none() && !self.routes.contains_key(&row) {
             return;
         }
-        // Everybody reaches a member behind NAT through its relays. That says nothing about the way back.
+        // All packets for a member behind NAT pass through its relays, so that says nothing about the return path.
         let detour = relay.filter(|relay| !arrival.is_test && *relay != row && !self.nat.has(*relay));
         let detour = detour.filter(|_| told.is_none() && !self.is_hidden(cx.table, row));
         let detour = detour.filter(|_| self.deaf_until <= cx.now);
         self.knows_hidden |= told.is_some();
-        // If either end reads late, its packets take that long to follow a change of path, and as long again to arrive.
+        // If either side is slow to read, a path change takes that long to be noticed, and packets take as long again
+        // to arrive.
         let hold = HOLD + echo_delay(cx, row) * 3;
         let (now, ways) = (cx.now, self.ways(cx, row));
         if let Some(told) = told {
@@ -263,13 +268,13 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Returns to the direct paths that were given up at `since` or later.
+    /// Switches back to the direct paths that were abandoned at or after `since`.
     pub(super) fn forget_relays(&mut self, cx: &Cx<'_, P>, since: Instant) {
         self.routes.values_mut().filter(|ways| ways.cut_at >= since).for_each(|ways| ways.route.via = None);
         self.check_relays(cx.now);
     }
 
-    /// Remembers a relay that worked.
+    /// Records that a relay has worked.
     pub(super) fn favour(&mut self, cx: &mut Cx<'_, P>, relay: MemberIndex) {
         cx.table.paths.connectivity.observe(Observation::RelayNeeded);
         self.remember(relay);
@@ -279,7 +284,7 @@ impl<P: Peer> Relay<P> {
         put_first(&mut self.favourites, relay, FAVOURITES);
     }
 
-    /// Forgets the connection with an address that the transport has lost.
+    /// Forgets the connection to an address after the transport has lost it.
     pub(crate) fn no_stream(&mut self, now: Instant, addr: &P) {
         for ways in self.routes.values_mut().filter(|ways| ways.route.is_bound(addr, Lane::Stream)) {
             ways.route.bound[1] = None;
@@ -289,7 +294,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Drops state that is not needed any more, and tests some direct paths again.
+    /// Drops routing state that is no longer needed, and retries some direct paths.
     pub(super) fn sweep(&mut self, cx: &mut Cx<'_, P>, has_room: bool) {
         let (table, now) = (&*cx.table, cx.now);
         self.routes.retain(|row, ways| {
@@ -307,7 +312,7 @@ impl<P: Peer> Relay<P> {
     }
 }
 
-/// Whether a new profile replaces what was learnt about the relays of a member.
+/// Whether a new profile supersedes what has been learned about a member's relays.
 fn is_about_relays<P: Peer>(table: &Table<P>, row: MemberIndex, ways: &Ways<P>) -> bool {
     ways.told.is_some() || advert(table, row).is_some()
 }

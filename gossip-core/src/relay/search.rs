@@ -1,4 +1,5 @@
-//! The search for a way to a member that does not answer. Each round tests more paths, within a budget for all searches.
+//! Searches for a working path to an unresponsive member. Each round probes more paths, within a budget shared by all
+//! searches.
 
 use core::time::Duration;
 
@@ -15,30 +16,30 @@ use crate::protocol::Cx;
 use crate::time::{Instant, Throttle, earliest};
 use crate::wire::relay::flag;
 
-/// Waits after the rounds of a search, in timeouts of a probe.
+/// The delay after each round of a search, in probe timeouts.
 const ROUNDS: [u32; 6] = [1, 1, 2, 4, 4, 8];
-/// Time between two searches by the number of failed ones, in units of `probe_timeout`.
+/// The delay between searches, indexed by the number of failed ones, in units of `probe_timeout`.
 const PAUSES: [u32; 4] = [1, 8, 32, 64];
-/// Number of unproved relays in one round. Two rounds have them.
+/// Number of untested relays probed in one round. Two rounds of each search do this.
 pub(super) const WIDE: usize = 32;
-/// Time in which the budget gains one test through an unproved relay. It holds those of two rounds.
+/// The refill interval for one probe through an untested relay. The budget's burst size is two rounds.
 pub(super) const WIDE_COST: Duration = Duration::from_millis(250);
-/// Number of rounds for which only the direct path is tested while packets are simply lost.
+/// Number of initial rounds that probe only the direct path when the network appears to be lossy.
 const LOSSY_ROUNDS: usize = 3;
-/// How long a needless search counts as a sign of loss, and a failed one as a sign of a cut.
+/// How long an unnecessary search counts as evidence of packet loss, and a failed one as evidence of a broken link.
 const MEMORY: Duration = Duration::from_secs(60);
 
-/// The search for a way to one member.
+/// The state of the path search for one member.
 #[derive(Debug, Default)]
 pub(super) struct Search {
-    /// The next round and its time, while a search is open.
+    /// The next round and when it is due, while a search is running.
     pub(super) next: Option<(usize, Instant)>,
-    /// Whether this node misses answers itself, and does not only follow the member's search.
+    /// Whether this node started the search itself, as opposed to reacting to the member's search.
     is_own: bool,
     ended: Option<Instant>,
-    /// Number of searches in a row that found nothing.
+    /// Number of consecutive failed searches.
     failures: u8,
-    /// Whether the next echo through a relay chooses that relay.
+    /// Whether the next relayed echo selects its relay.
     pub(super) is_race: bool,
 }
 
@@ -51,7 +52,7 @@ impl Search {
         self.failures > 1 && self.is_recent(now)
     }
 
-    /// Notes that the member has answered. Returns whether a search was open.
+    /// Ends the search because the member has responded. Returns whether one was running.
     pub(super) fn end(&mut self, now: Instant) -> bool {
         self.failures = 0;
         let was_open = self.next.take().is_some();
@@ -62,36 +63,37 @@ impl Search {
     }
 }
 
-/// Limits on all searches together, and the survey of other relays.
+/// The rate limits shared by all searches, and the state of the search for a second relay.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
-    /// Limits the tests through unproved relays.
+    /// The rate limit for probes through untested relays.
     pub(super) unproved: Throttle,
-    /// Place in the list of live members at which the next unproved relay is taken.
+    /// The position in the list of live members from which the next untested relay is taken.
     cursor: usize,
-    /// When the last two searches ended with the path that they began with.
+    /// The end times of the last two unnecessary searches, in which the original path turned out to work.
     pub(super) needless: [Option<Instant>; 2],
-    /// When this node last told a member where it is seen.
+    /// When this node last sent a member its observed address.
     pub(super) noticed: Instant,
-    /// When this node last asked where it is seen.
+    /// When this node last requested its own observed address.
     pub(super) asked_for_address: Instant,
     pub(super) survey: Option<Survey>,
 }
 
 impl<P: Peer> Relay<P> {
-    /// Begins to look for a way to a member, unless a search has just ended.
+    /// Starts a path search for a member, unless one is running or has just ended.
     pub(super) fn search(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, is_own: bool) {
         if row == ME || cx.table.live_row(row).is_none() {
             return;
         }
         let (now, pause, nonce) = (cx.now, cx.config.membership.probe_timeout, cx.rng.u64());
-        // Where relays have helped before, a failed search says less about the next one.
+        // Back off more slowly if relays have helped before, because the next search is then more likely to succeed.
         let patience = 1 + u8::from(cx.table.paths.connectivity.uses_relays());
         let ways = self.ways(cx, row);
         let pause = pause * PAUSES[usize::from(ways.search.failures / patience).min(PAUSES.len() - 1)];
         if ways.search.next.is_none() && ways.search.ended.is_none_or(|at| now.since(at) >= pause) {
             (ways.search.next, ways.search.is_own) = (Some((0, now)), is_own);
-            // An echo must not be older than the silence. Tests that keep a relay need no such care.
+            // Change the nonce to invalidate echoes from before the outage. This is unnecessary for this node's own
+            // relays, which get keepalives.
             if !self.nat.has(row) {
                 self.ways(cx, row).nonce = nonce;
             }
@@ -101,7 +103,7 @@ impl<P: Peer> Relay<P> {
             cx.stats.relay_searches += 1;
             self.wake(now);
         }
-        // The answers may be lost on this side.
+        // The responses may be getting lost on this node's side.
         self.check_relays(now);
     }
 
@@ -146,7 +148,7 @@ impl<P: Peer> Relay<P> {
         relays.dedup();
         relays.iter().for_each(|relay| self.test_relay(cx, row, *relay, flags));
         if round == 2 {
-            // Relays refuse a member that they hold down, and only the direct path tells it so.
+            // Relays reject a member that they consider down, and it can learn of that only over the direct path.
             self.ways(cx, row).route.via = None;
         }
         if has_room && !is_named && matches!(round, 1 | 2) {
@@ -158,13 +160,14 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Where many packets are lost, a relay would often win by chance, and then lose twice as many.
+    /// Returns the number of rounds to wait before probing relays. On a lossy network, a relay would often respond
+    /// first by chance, and its two hops would then lose twice as many packets.
     pub(super) fn lossy_rounds(&self, cx: &Cx<'_, P>) -> usize {
         let is_lossy = self.budget.needless[0].is_some_and(|at| cx.now.since(at) < MEMORY);
         if is_lossy && !self.knows_hidden { LOSSY_ROUNDS } else { 0 }
     }
 
-    /// Tests a helper of failure detection that has reached the member.
+    /// Probes a member as a relay after it has reached the target in an indirect probe.
     pub(super) fn try_helper(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, helper: MemberIndex) {
         let next = self.known(cx.table, row).and_then(|ways| ways.search.next);
         if next.is_some_and(|(round, _)| round >= self.lossy_rounds(cx)) {
@@ -172,7 +175,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Tests the next members in turn as relays, as far as the budget allows. Returns whether it allowed any.
+    /// Probes the next live members as relays, as far as the budget allows. Returns whether it allowed any.
     pub(super) fn test_unproved(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -201,7 +204,7 @@ impl<P: Peer> Relay<P> {
         true
     }
 
-    /// Notes an answer to a ping or a message. The present way works, so its search ends.
+    /// Records a response to a ping or message, which ends the search because the current path works.
     pub(crate) fn answered(&mut self, now: Instant, row: MemberIndex, is_relayed: bool) {
         if self.routes.get_mut(&row).is_some_and(|ways| ways.search.end(now)) && !is_relayed {
             self.budget.needless = [self.budget.needless[1], Some(now)];

@@ -1,4 +1,4 @@
-//! The observations that other protocols leave for the relay layer.
+//! Signals with which the protocols report connectivity events to the relay layer.
 
 use alloc::vec::Vec;
 
@@ -9,33 +9,34 @@ use crate::time::Instant;
 /// Maximum number of queued signals.
 const MAX_SIGNALS: usize = 256;
 
-/// An observation of another protocol.
+/// A connectivity event reported by a protocol.
 #[derive(Debug)]
 pub(crate) enum Signal<P> {
-    /// A member does not answer.
+    /// A member is not responding.
     Silent(MemberIndex),
-    /// The helpers of a probe do not reply either. NAT may have appeared in front of this node.
+    /// The helpers of an indirect probe are not replying either, so this node may now be behind NAT.
     Unheard,
-    /// A member answers no frame.
+    /// A member is not acknowledging frames.
     #[cfg_attr(not(feature = "direct"), allow(dead_code, reason = "direct messages alone confirm frames"))]
     FrameLost(MemberIndex),
-    /// A helper got an answer from a silent member.
+    /// A helper has reached a member that this node cannot reach.
     Reached { row: MemberIndex, helper: MemberIndex },
-    /// A contact at this address let this node in. `hidden` means that it may not reach this node's own address.
+    /// A contact at this address has accepted this node's join. `hidden` means that it may be unable to reach this
+    /// node's advertised address.
     Welcomed { row: MemberIndex, addr: P, hidden: bool },
-    /// A profile names relays.
+    /// A member's profile advertises relays.
     Advert,
-    /// Others have declared this node down, so relays have refused its packets.
+    /// This node was declared down, so relays have been rejecting its packets.
     Refuted,
-    /// This node has slept since this time. The packets that have waited for it say nothing about the present.
+    /// This process has been stalled since the given time, so buffered packets do not reflect the current connectivity.
     Slept(Instant),
 }
 
-/// The state that this layer shares with the protocols. It is a part of the member table.
+/// The state shared between the relay layer and the protocols. It is stored in the member table.
 #[derive(Debug)]
 pub(crate) struct Signals<P> {
     pub(super) raised: Vec<Signal<P>>,
-    /// Members that have let this node join, and the addresses at which they did, the last one first.
+    /// The members through which this node has joined, and the addresses that it used, most recent first.
     pub(super) contacts: Vec<(NodeId, P)>,
 }
 
@@ -50,7 +51,8 @@ impl<P> Signals<P> {
         }
     }
 
-    /// The address at which a member has let this node join. Behind NAT it is not the one in its record.
+    /// Returns the address at which this node joined through a member. If the member is behind NAT, this differs from
+    /// its advertised address.
     pub(crate) fn contact_address(&self, member: NodeId) -> Option<&P> {
         self.contacts.iter().find(|(id, _)| *id == member).map(|(_, addr)| addr)
     }

@@ -1,20 +1,20 @@
-//! An entry of the address book: where the address comes from, and who is there.
+//! Address book entries, which record where an address came from and whether a member has been seen there.
 
 use crate::membership::table::row::Status;
 use crate::time::Instant;
 
-/// The reason to keep an address. A later source in this list outranks an earlier one.
+/// The reason why an address is in the book. Later variants take precedence over earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AddressSource {
-    /// A restored snapshot lists it.
+    /// The address was listed in a restored snapshot.
     Snapshot,
-    /// A contact's name has moved there, possibly to another cluster.
+    /// A contact's DNS name has changed to resolve to this address, which may belong to another cluster.
     MovedName,
-    /// The application has named it. It is asked again only while this node is alone.
+    /// The application supplied the address, but it is retried only while this node has no peers.
     Fallback,
-    /// A contact's name resolves to it.
+    /// A contact's DNS name resolves to this address.
     Name,
-    /// It was passed to [`Node::join`](crate::Node::join).
+    /// The address was passed to [`Node::join`](crate::Node::join).
     Join,
 }
 
@@ -26,11 +26,11 @@ impl AddressSource {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// No member was seen there.
+    /// No member has been seen at the address.
     Unmet,
-    /// A member was there before this node's restart.
+    /// A member had the address before this node restarted.
     Remembered,
-    /// A live member is there, or has responded from there.
+    /// A live member has the address, or has responded from it.
     Member,
     Down,
     Left,
@@ -50,10 +50,10 @@ impl From<Status> for State {
 pub(crate) struct Entry {
     pub(super) source: AddressSource,
     pub(super) state: State,
-    /// When the state began.
+    /// When the entry entered its current state.
     pub(super) since: Instant,
     pub(super) asked_at: Instant,
-    /// Whether the application has heard that its join failed. It then hears of a later success, too.
+    /// Whether a failed join has been reported to the application. If so, a later success is reported too.
     pub(super) has_failed: bool,
 }
 
@@ -69,12 +69,12 @@ impl Entry {
         }
     }
 
-    /// Whether the application wants this node to be in the cluster at this address.
+    /// Whether the application asked this node to join the cluster at this address.
     pub(super) fn is_named(&self) -> bool {
         self.source >= AddressSource::Fallback
     }
 
-    /// Whether this run has seen a member there.
+    /// Whether a member has been seen at the address since this node started.
     pub(crate) fn was_met(&self) -> bool {
         !matches!(self.state, State::Unmet | State::Remembered)
     }

@@ -1,7 +1,9 @@
-//! Decides whether a JOIN may merge two clusters. Addresses are reused, so a foreign member may respond.
+//! Decides whether a join request may merge two clusters. Addresses get reused, so the node that responds may belong to
+//! an unrelated cluster.
 //!
-//! Only a JOIN to a contact merges. It does so if no member was ever seen there, if this node is alone, or if the
-//! response shows that both belong together: by a known member's id, or for a name by the keyring.
+//! Only a join to a contact (seed node) can merge. It does so if no member has ever been seen at that address, if this
+//! node has no peers, or if the response shows that both belong to the same cluster. A known member id shows this, and
+//! so does a shared keyring if the address came from a DNS name.
 
 use super::AddressBook;
 use super::entry::{Entry, State};
@@ -10,19 +12,19 @@ use crate::peer::Peer;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Merge {
     Never,
-    /// Only if a member responds that is in the table, or was there before this node's restart.
+    /// Merge only if the responder is in the member table, or was before this node restarted.
     IfKnown,
     Always,
 }
 
 impl<P: Peer> AddressBook<P> {
-    /// The value for any JOIN to this address.
+    /// Returns the minimum merge policy for any join request to this address.
     pub(in crate::membership) fn least_merge(&self, addr: &P) -> Merge {
         let is_new_contact = self.get(addr).is_some_and(|entry| entry.is_named() && entry.state == State::Unmet);
         if is_new_contact { Merge::Always } else { Merge::Never }
     }
 
-    /// The value for a JOIN that looks for a missing contact.
+    /// Returns the merge policy for retrying a missing contact.
     pub(super) fn merge_for_contact(&self, entry: &Entry, is_alone: bool) -> Merge {
         if is_alone || self.has_keyring && entry.source.is_name() { Merge::Always } else { Merge::IfKnown }
     }

@@ -1,8 +1,9 @@
-//! The address book: the addresses outside the member table at which this node looks for its cluster.
+//! The address book, which holds the addresses at which this node looks for its cluster in addition to the member
+//! table.
 //!
-//! Each [`entry`] has a source and a state. [`retries`] decides when a missing address is asked, and [`merging`] whether
-//! that may merge two clusters. [`Node::join`](crate::Node::join), [`Contacts`](crate::lifecycle::Contacts) and a
-//! restored [`snapshot`] fill the book.
+//! Addresses come from [`Node::join`](crate::Node::join), [`Contacts`](crate::lifecycle::Contacts) and a restored
+//! [`snapshot`]. Each [`entry`] has a source and a state. [`retries`] schedules joins to the addresses that have no
+//! live member, and [`merging`] decides whether such a join may merge two clusters.
 
 pub(super) mod entry;
 pub(super) mod merging;
@@ -20,7 +21,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Maximum number of addresses that are kept from calls of `join`. Names and snapshots have limits of their own.
+/// Maximum number of addresses retained from calls to `join`. DNS names and snapshots have separate limits.
 const MAX_JOINED: usize = 64;
 
 #[derive(Debug)]
@@ -28,7 +29,7 @@ pub(crate) struct AddressBook<P> {
     entries: BTreeMap<P, Entry>,
     restored: Restored<P>,
     timer: RetryTimer,
-    /// Whether only members with this node's keyring can respond.
+    /// Whether this node uses encryption, so that only members with the same keyring can respond.
     pub(crate) has_keyring: bool,
 }
 
@@ -50,7 +51,7 @@ impl<P: Peer> AddressBook<P> {
         self.get(addr).is_some_and(Entry::is_named)
     }
 
-    /// Adds an address, or another source for it.
+    /// Adds an address, or upgrades the source of an existing entry.
     pub(crate) fn add(&mut self, cx: &Cx<'_, P>, addr: &P, source: AddressSource) {
         if let Some(entry) = self.entries.get_mut(addr) {
             entry.source = entry.source.max(source);
@@ -71,7 +72,8 @@ impl<P: Peer> AddressBook<P> {
         self.plan(cx);
     }
 
-    /// Removes an address that no name stands for any more. Returns false if `join` still needs it.
+    /// Removes an address to which no DNS name resolves any longer. Returns false if it stays because it was also
+    /// passed to `join`.
     pub(crate) fn remove_name(&mut self, addr: &P) -> bool {
         match self.entries.get_mut(addr) {
             Some(entry) if entry.source == AddressSource::Join => return false,
@@ -81,7 +83,7 @@ impl<P: Peer> AddressBook<P> {
         true
     }
 
-    /// Follows a changed row of the member table.
+    /// Updates the entry for a member whose table row has changed.
     pub(super) fn follow(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
         let row = cx.table.row(index);
         let Some(entry) = self.entries.get_mut(&row.addr) else { return };
@@ -95,7 +97,7 @@ impl<P: Peer> AddressBook<P> {
         self.set_state(cx, &row.addr, row.status.into());
     }
 
-    /// Notes that a member is reached at an address. Behind NAT, its row has another one.
+    /// Records that a member is reachable at `addr`. If the member is behind NAT, its row has a different address.
     pub(super) fn note_member(&mut self, cx: &Cx<'_, P>, addr: &P) {
         self.set_state(cx, addr, State::Member);
     }
@@ -115,14 +117,14 @@ impl<P: Peer> AddressBook<P> {
         }
     }
 
-    /// Returns true once after a failed join.
+    /// Clears the failed-join flag, and returns whether it was set.
     pub(super) fn take_failure(&mut self, addr: &P) -> bool {
         self.entries.get_mut(addr).is_some_and(|entry| core::mem::take(&mut entry.has_failed))
     }
 }
 
 impl<P: Peer> Membership<P> {
-    /// Stops asking an address whose name is no contact any more.
+    /// Stops retrying an address whose DNS name is no longer a contact.
     pub(crate) fn forget_contact(&mut self, addr: &P) {
         if self.address_book.remove_name(addr) {
             self.handshakes.remove(addr);

@@ -1,7 +1,8 @@
-//! Asks missing addresses again, so that a split of any length heals.
+//! Retries the addresses that have no live member, so that partitions heal however long they last.
 //!
-//! A *round* runs once in each `membership.reconnect_interval`. It asks one missing contact, one member that is down, and
-//! one member of a snapshot. Between the rounds, the timer fires only for contacts that are about to restart.
+//! A *round* runs every `membership.reconnect_interval`. It tries one missing contact (seed node), one member that is
+//! down, and one member from the restored snapshot. Between rounds, the timer fires only for contacts that may be
+//! restarting or are needed urgently.
 
 use core::time::Duration;
 
@@ -14,20 +15,21 @@ use crate::protocol::{Cx, Target};
 use crate::time::{Instant, earliest};
 use crate::wire::membership::Ping;
 
-/// The pause between two questions to a contact is this part of the time for which it has been missing.
+/// The retry delay for a contact is the time for which it has been missing, divided by this value.
 const RETRY_SHARE: u32 = 16;
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(60);
-/// Time after the goodbye of a contact in which it is asked between the rounds. It may come back without its memory, and
-/// is a cluster of its own until it is asked.
+/// How long a contact is also retried between rounds after it leaves. It may restart without its state, in which case
+/// it forms a separate cluster until another member contacts it.
 pub(crate) const RESTART_TIME: Duration = Duration::from_secs(30);
-/// In that time, it is asked three times in each `membership.join_retry` by about this many members.
+/// During that time, the cluster's total retry rate is about that of this many members each retrying three times per
+/// `membership.join_retry`.
 const EAGER_MEMBERS: usize = 8;
 
 #[derive(Debug)]
 pub(super) struct RetryTimer {
     round_at: Instant,
     early_at: Option<Instant>,
-    /// Whether to ask once in each `membership.join_retry` while all names are missing.
+    /// Whether to retry every `membership.join_retry` while none of the contacts' DNS names leads to a member.
     is_urgent: bool,
 }
 
@@ -71,7 +73,7 @@ impl<P: Peer> AddressBook<P> {
         self.timer.is_urgent && names.peek().is_some() && names.all(Entry::is_missing_contact)
     }
 
-    /// Sets the timer for the next question between the rounds, if one is needed.
+    /// Schedules the next retry between rounds, if one is needed.
     pub(super) fn plan(&mut self, cx: &Cx<'_, P>) {
         let retry = cx.config.membership.join_retry;
         let eager_pause = retry / 3 * cx.table.live().len().div_ceil(EAGER_MEMBERS).max(1) as u32;
@@ -99,7 +101,7 @@ impl<P: Peer> Membership<P> {
     fn run_retry_round(&mut self, cx: &mut Cx<'_, P>) {
         let now = cx.now;
         let interval = cx.config.membership.reconnect_interval.max(cx.table.typical_response_timeout());
-        // Each wait is up to a quarter shorter, so that members do not act in step.
+        // Shorten each interval by up to a quarter, so that members do not retry in lockstep.
         let jitter = Duration::from_micros(cx.rng.below(interval.as_micros() as usize / 4) as u64);
         self.address_book.timer.round_at = now + (interval - jitter);
 
@@ -110,9 +112,11 @@ impl<P: Peer> Membership<P> {
         }
 
         if let Some(index) = self.ping_a_down_member(cx) {
-            // Only a join gets an answer over the stream lane, and the datagrams of a deaf node may not pass.
+            // If this node receives nothing, its datagrams may be blocked, and only a join gets a response over the
+            // stream lane.
             let needs_join = self.is_deaf(cx) && cx.config.transport.stream.is_some();
-            // If the two have declared each other down, an encrypted ping proves too little. A join is proved by its cookie.
+            // If both sides have declared each other down, an encrypted ping does not authenticate the sender
+            // sufficiently. A join does, through its cookie.
             #[cfg(feature = "identities")]
             let needs_join = needs_join || self.takes_unsigned() == Some(false);
             if needs_join {
@@ -128,12 +132,13 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Asks any contact. They may all have restarted, and have given the cluster a new identity.
+    /// Retries a contact regardless of backoff, and allows a merge. All contacts may have restarted and created a new
+    /// cluster id.
     pub(crate) fn join_as_if_alone(&mut self, cx: &mut Cx<'_, P>) {
         self.ask_contact(cx, true, &|entry| entry.source != AddressSource::Snapshot);
     }
 
-    /// Asks the due contact that has waited longest.
+    /// Sends a join request to the due contact that was tried least recently.
     fn ask_contact(&mut self, cx: &mut Cx<'_, P>, is_alone: bool, is_due: &dyn Fn(&Entry) -> bool) {
         let book = &mut self.address_book;
         let due = book.entries.iter_mut().filter(|(_, entry)| is_due(entry));
@@ -148,7 +153,7 @@ impl<P: Peer> Membership<P> {
     pub(in crate::membership) fn ping_a_down_member(&mut self, cx: &mut Cx<'_, P>) -> Option<MemberIndex> {
         let index = cx.table.random_down(cx.rng)?;
         let number = self.recheck_number(cx, index);
-        // The member may receive and not send. It must not take this ping for a sign that it is heard.
+        // The member may be able to receive but not send, so it must not treat this ping as proof of connectivity.
         self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Ping { number, promise: Ping::DEAF });
         Some(index)
     }

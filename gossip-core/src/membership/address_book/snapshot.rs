@@ -1,5 +1,5 @@
-//! The members of a restored snapshot that are not in the table yet. They may be on the other side of a partition, so
-//! they are asked again, and the next snapshot lists them too.
+//! Tracks the *absent* members: those listed in a restored snapshot that are not in the member table yet. They may be
+//! on the other side of a partition, so the node keeps retrying them and includes them in its next snapshot.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -19,27 +19,30 @@ use crate::protocol::Cx;
 use crate::relay::Advert;
 use crate::time::Instant;
 
-/// Maximum number of members of a snapshot that are asked at once to let this node in.
+/// Maximum number of snapshot members to which join requests are sent at startup.
 const ASKED_AT_ONCE: usize = 8;
-/// Maximum number of down or absent members in a snapshot. As many of its live members are kept as absent.
+/// Maximum number of down or absent members in a snapshot. On restore, up to this many of its live members are also
+/// tracked as absent.
 const MAX_SAVED: usize = 64;
-/// Maximum number of live members in a snapshot. One that answers is enough, and each change rewrites the list.
+/// Maximum number of live members in a snapshot. One responsive member is enough to rejoin, and every change rewrites
+/// the list.
 const MAX_LIVE_SAVED: usize = 4096;
 
-/// A member as a snapshot lists it.
+/// A member's entry in a snapshot.
 #[derive(Clone, Debug)]
 pub(crate) struct SavedMember<P> {
     pub(crate) addr: P,
-    /// The hints of its transport, which may be the only way to reach the address.
+    /// The member's transport hints, which may be required to reach the address.
     pub(crate) hints: Box<[u8]>,
 }
 
 #[derive(Debug)]
 pub(super) struct Restored<P> {
-    /// The members with hints. They stay when a member enters the table, since its profile comes later.
+    /// The restored members that have hints. They are kept after a member enters the table, because its profile arrives
+    /// later.
     hinted: Vec<SavedMember<P>>,
     forgotten_at: Instant,
-    /// The size of the cluster before the restart. It is 0 if the members are known by name.
+    /// The cluster size before the restart, or 0 if the former members' ids are known.
     cluster_size: usize,
 }
 
@@ -58,13 +61,13 @@ impl<P: Peer> AddressBook<P> {
         self.get(addr).is_some_and(|entry| entry.state == State::Remembered)
     }
 
-    /// Number of absent members, if only their addresses are known. Members may have returned at other addresses, so
-    /// each of the table's `rows` accounts for one.
+    /// Estimates the number of absent members when only their addresses are known. Members may have returned with new
+    /// addresses, so each of the table's `rows` is assumed to account for one.
     pub(in crate::membership) fn unnamed(&self, rows: usize) -> usize {
         self.remembered().take(self.restored.cluster_size.saturating_sub(rows)).count()
     }
 
-    /// Notes that the list of former members counts the absent ones.
+    /// Records that the list of former members now accounts for the absent ones.
     #[cfg(feature = "kv")]
     pub(in crate::membership) fn note_names_known(&mut self) {
         self.restored.cluster_size = 0;
@@ -76,7 +79,7 @@ impl<P: Peer> AddressBook<P> {
         }
     }
 
-    /// Returns an address to ask. All are forgotten `membership.forget_after` after the start.
+    /// Returns a random absent address to retry. All of them expire `membership.forget_after` after startup.
     pub(super) fn random_remembered(&mut self, cx: &mut Cx<'_, P>) -> Option<P> {
         if cx.now >= self.restored.forgotten_at {
             self.restored = Restored::new();
@@ -98,7 +101,8 @@ impl<P: Peer> Membership<P> {
         self.address_book.restored.hinted.iter().find(|saved| saved.addr == *addr).map_or(&[], |saved| &saved.hints)
     }
 
-    /// Returns the addresses and hints for a snapshot: live members, then those that failed last, then absent ones.
+    /// Returns the addresses and hints to save in a snapshot: live members, then the most recently failed, then absent
+    /// ones.
     pub(crate) fn to_remember<'a>(&'a self, table: &'a Table<P>) -> impl Iterator<Item = (&'a P, &'a [u8])> {
         let entry = move |index| {
             let addr = &table.row(index).addr;
@@ -114,14 +118,13 @@ impl<P: Peer> Membership<P> {
         live.map(entry).chain(away.filter(|(addr, _)| table.find_addr(addr).is_none()).take(MAX_SAVED))
     }
 
-    /// Asks a few of the members that a former generation of this node knew to let it in, and keeps the others for
-    /// later.
+    /// Sends join requests to a few members from a restored snapshot, and keeps the others for later retries.
     pub(crate) fn remember(&mut self, cx: &mut Cx<'_, P>, members: &[SavedMember<P>]) {
         if members.is_empty() {
             return;
         }
         let config = &cx.config.membership;
-        // The list begins with the live members, and does not say where they end.
+        // The live members come first in the list, but the snapshot does not record how many there are.
         let random = (0..ASKED_AT_ONCE / 2).map(|_| &members[cx.rng.below(members.len())]);
         let first = if members.len() <= ASKED_AT_ONCE { ASKED_AT_ONCE } else { ASKED_AT_ONCE / 2 };
         let asked: Vec<_> = members.iter().take(first).chain(random).collect();

@@ -1,6 +1,5 @@
-//! The state of each probe in flight. A check holds the pings that were sent to one member, and the deadline of the
-//! next step if no ack arrives. See [`super::detect`] for checks, helpers and claims, and [`super::observers`] for
-//! observers.
+//! The state of in-flight probes. A *check* holds the pings sent to one member, and the deadline for the next step if
+//! no ack arrives. See [`super::detect`] for helpers and claims, and [`super::observers`] for observers.
 //!
 //! | stage | steps |
 //! |---|---|
@@ -8,7 +7,7 @@
 //! | indirect | ping, ask helpers, wait; repeated while too few helpers reply |
 //! | suspected | ping each quarter of a period and notify the observers, until one gets an ack or enough confirm |
 //!
-//! A claim that a member is down is verified without helpers: by three or more direct pings.
+//! A report that a member is down is verified with three or more direct pings, without helpers.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -24,19 +23,19 @@ use crate::peer::Peer;
 use crate::time::Instant;
 use crate::wire::membership::Claim;
 
-/// Maximum number of open checks. Reports that further members are down are dropped; anti-entropy brings them again.
+/// Maximum number of open checks. At the limit, failure reports are dropped, and anti-entropy redelivers them later.
 pub(in crate::membership) const MAX_CHECKS: usize = 1024;
-/// Number of recent pings of a check whose send times are kept, to measure round trips.
+/// Number of recent pings per check whose send times are kept for measuring the round-trip time.
 const MAX_TIMED_PINGS: usize = 8;
-/// Number of checks that are kept after they were closed without an ack, so that late acks still measure the round trip.
+/// Maximum number of checks retained after closing without an ack, so that late acks still yield round-trip samples.
 const MAX_UNANSWERED: usize = 32;
-/// Age from which such a check makes room for another one.
+/// The age at which a retained check can be evicted.
 const MAX_LAG: Duration = Duration::from_secs(30);
 /// The check index of a member that has no open check.
 pub(in crate::membership) const NONE: u16 = u16::MAX;
 const _: () = assert!(MAX_CHECKS < NONE as usize);
 
-/// How far a check has come.
+/// The stage that a check has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Stage {
     Direct,
@@ -44,7 +43,7 @@ pub(in crate::membership) enum Stage {
     Suspected,
 }
 
-/// Another member's claim that a live member failed or left. It is believed if that member does not answer.
+/// A report (*claim*) that a live member has failed or left. It is accepted if that member does not respond to pings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) struct Claimed {
     pub(in crate::membership) claim: Claim,
@@ -52,52 +51,52 @@ pub(in crate::membership) struct Claimed {
     pub(in crate::membership) incarnation: u64,
 }
 
-/// Members that were asked to ping the one being checked.
+/// The state of a check's indirect probes. *Helpers* are the members asked to ping the target.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::membership) struct Helpers {
-    /// The number in all requests of this check.
+    /// The request id shared by all ping requests of this check.
     pub(in crate::membership) request_number: u32,
-    /// Number of times that helpers were asked.
+    /// Number of rounds of indirect probes so far.
     pub(in crate::membership) rounds: u8,
     /// The check does not end before this time, even if all helpers have replied.
     pub(in crate::membership) earliest_end: Instant,
-    /// Number of helpers of the last request that have not replied yet.
+    /// Number of helpers in the current round that have not replied yet.
     pub(in crate::membership) pending: u8,
-    /// Number of replies to all requests.
+    /// Total number of replies in all rounds.
     pub(in crate::membership) replies: u8,
 }
 
-/// The check of one member.
+/// An in-flight probe of one member.
 #[derive(Debug)]
 pub(in crate::membership) struct Check {
     pub(in crate::membership) index: MemberIndex,
     pub(in crate::membership) member: Identity,
     pub(in crate::membership) claim: Option<Claimed>,
-    /// When the first unanswered ping was sent, by this node or by a member that reported the silence.
+    /// When the first unacknowledged ping was sent, either by this node or by a member that reported the suspect.
     pub(in crate::membership) silent_since: Instant,
     /// When this node sent the first ping.
     pub(super) opened_at: Instant,
-    /// Whether a [roll call](super::roll_call) has opened the check.
+    /// Whether the check was started by a [roll call](super::roll_call).
     pub(super) is_roll_call: bool,
     pub(super) stage: Stage,
     /// When the next step is due.
     pub(in crate::membership) deadline: Instant,
-    /// Number of the first ping. Each further ping has the next number.
+    /// The number of the first ping. Subsequent pings are numbered consecutively.
     pub(in crate::membership) number: u32,
     pub(super) pings_sent: u32,
     /// Number of pings that were sent before this process last stalled.
     pings_before_stall: u32,
-    /// Send times of the latest pings: a ring buffer, indexed by the count of earlier pings.
+    /// A ring buffer of the most recent send times, indexed by attempt.
     sent_at: [Instant; MAX_TIMED_PINGS],
-    /// When the last response of any kind came from the member.
+    /// When a response of any kind last arrived from the member.
     pub(in crate::membership) last_response: Option<Instant>,
     pub(in crate::membership) helpers: Helpers,
-    /// The reports of members that got no ack either.
+    /// Suspicion reports from members that also got no ack.
     pub(in crate::membership) case: Option<Box<Case>>,
 }
 
 impl Check {
-    /// Counts another ping, and returns its number.
+    /// Records that another ping is being sent, and returns its number.
     pub(in crate::membership) fn record_ping(&mut self, now: Instant) -> u32 {
         self.sent_at[self.pings_sent as usize % MAX_TIMED_PINGS] = now;
         self.pings_sent += 1;
@@ -108,27 +107,29 @@ impl Check {
         self.number.wrapping_add(self.pings_sent.saturating_sub(1))
     }
 
-    /// Returns how long the answer to a ping took, or `None` if the ping does not belong to this check. If the time of
-    /// the ping is not remembered any more, the result is a lower bound.
+    /// Returns the round-trip time of a ping, or `None` if it does not belong to this check. If its send time has been
+    /// overwritten, the result is a lower bound.
     pub(in crate::membership) fn round_trip(&self, now: Instant, number: u32) -> Option<Duration> {
         let attempt = number.wrapping_sub(self.number);
         let known = attempt.max(self.pings_sent.saturating_sub(MAX_TIMED_PINGS as u32));
         (attempt < self.pings_sent).then(|| now.since(self.sent_at[known as usize % MAX_TIMED_PINGS]))
     }
 
-    /// Time since the first ping, without the stalls of this process.
+    /// Returns the time since the first ping, excluding stalls of this process.
     pub(super) fn age(&self, now: Instant) -> Duration {
         now.since(self.opened_at)
     }
 
-    /// Takes a stall of this process out of the member's silence. The silence before it still counts.
+    /// Excludes a local stall from the time for which the member has been unresponsive. The time before the stall still
+    /// counts.
     pub(super) fn discount_stall(&mut self, now: Instant, stall: Duration) {
         self.silent_since = now.min(self.silent_since + stall);
         self.opened_at = now.min(self.opened_at + stall);
         self.pings_before_stall = self.pings_sent;
     }
 
-    /// Whether the ack of this ping may have waited in the socket, so that it measures nothing.
+    /// Whether this ping predates a local stall. Its ack may have waited in the socket buffer, so it is not a valid
+    /// round-trip sample.
     pub(super) fn is_from_before_stall(&self, number: u32) -> bool {
         number.wrapping_sub(self.number) < self.pings_before_stall
     }
@@ -142,14 +143,14 @@ impl Check {
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Checks {
     open: Vec<Check>,
-    /// Checks that were closed without an ack. Either end may be reading its packets late.
+    /// Checks that were closed without an ack. The ack may still arrive if either side is slow to read its packets.
     unanswered: VecDeque<Check>,
     /// No check is due before this time.
     next_deadline: Option<Instant>,
 }
 
 impl Checks {
-    /// Opens a check, or returns `None` if too many are open. `number` must be random, so that nobody can guess it.
+    /// Opens a check, or returns `None` if too many are open. `number` must be random, so that acks cannot be forged.
     pub(in crate::membership) fn open<P: Peer>(
         &mut self,
         table: &mut Table<P>,
@@ -190,7 +191,7 @@ impl Checks {
         }
         let closed = self.open.swap_remove(usize::from(at));
         if self.open.is_empty() {
-            // In most cases the answer came, and there is nothing left to wake up for.
+            // In the common case the only check has just been acked, so cancel the timer.
             self.next_deadline = None;
         }
         if let Some(moved) = self.open.get(usize::from(at)) {
@@ -199,15 +200,15 @@ impl Checks {
         Some(closed)
     }
 
-    /// Closes a check that got no ack. Answers that still arrive show how slow the path is.
+    /// Closes a check that got no ack, but retains it so that a late ack can measure the path's latency.
     pub(super) fn close_unanswered<P: Peer>(&mut self, table: &mut Table<P>, now: Instant, index: MemberIndex) {
         if let Some(check) = self.close(table, index) {
             self.await_late_acks(now, check);
         }
     }
 
-    /// Keeps a closed check whose acks may still arrive. It displaces no check that still waits. Otherwise none would
-    /// stay long enough when many members lag.
+    /// Retains a closed check whose acks may still arrive. Only expired checks are evicted, because otherwise none
+    /// would be retained for long enough when many members are slow.
     pub(super) fn await_late_acks(&mut self, now: Instant, check: Check) {
         if self.unanswered.front().is_some_and(|oldest| oldest.age(now) >= MAX_LAG) {
             self.unanswered.pop_front();
@@ -217,13 +218,13 @@ impl Checks {
         }
     }
 
-    /// Returns the closed check that an ack belongs to, and the round trip of the ack.
+    /// Returns the closed check that an ack belongs to, and the ack's round-trip time.
     pub(super) fn find_closed(&self, now: Instant, from: Identity, number: u32) -> Option<(&Check, Duration)> {
         let mut checks = self.unanswered.iter().filter(|check| check.member == from);
         checks.find_map(|check| Some((check, check.round_trip(now, number)?)))
     }
 
-    /// Drops the unanswered checks after this node slept, because it cannot tell how long their answers took.
+    /// Drops the retained checks after a local stall, which makes their round-trip times meaningless.
     pub(super) fn forget_unanswered(&mut self) {
         self.unanswered.clear();
     }
@@ -253,7 +254,7 @@ impl Checks {
         self.open.iter()
     }
 
-    /// Moves the timer forward to `at`, unless it fires earlier already.
+    /// Ensures that the timer fires no later than `at`.
     pub(super) fn wake_by(&mut self, at: Instant) {
         self.next_deadline = Some(self.next_deadline.map_or(at, |next| next.min(at)));
     }
@@ -262,7 +263,8 @@ impl Checks {
         self.next_deadline
     }
 
-    /// Returns a member whose check is due. The caller must move its `deadline`, or close it, before the next call.
+    /// Returns a member whose check is due. The caller must advance the check's `deadline` or close it before calling
+    /// this again.
     pub(in crate::membership) fn due(&mut self, now: Instant) -> Option<MemberIndex> {
         self.next_deadline.filter(|next| *next <= now)?;
         let due = self.open.iter().find(|check| check.deadline <= now);

@@ -1,21 +1,21 @@
-//! Probes members, and notices those that do not respond (SWIM: Das, Gupta, Motivala, DSN 2002 §3.1, §4.3).
+//! Probes members to detect failures (SWIM: Das, Gupta, Motivala, DSN 2002 §3.1, §4.3).
 //!
 //! A *check* is the state of one probe, from its first ping until an ack or a decision. It has three stages:
 //!
 //! 1. Direct: this node pings the member, usually twice.
-//! 2. Indirect: it asks a few *helpers*, random other members, to ping the member and to report the result.
-//! 3. Suspected: the helpers got no ack either. The members that watch it then decide whether it is down.
+//! 2. Indirect: it asks a few random members (*helpers*) to ping the member and report the result.
+//! 3. Suspected: the helpers got no ack either, so the member's observers decide whether it is down.
 //!
-//! If the helpers do not reply either, this node may be the one that is cut off. It then *abstains*: it shows the member
-//! as suspect, but tells nobody. See [`super::helpers`].
+//! If the helpers do not reply at all, this node may itself be isolated. It then *abstains*: it marks the member as
+//! suspect locally, but does not report it. See [`super::helpers`].
 //!
-//! Besides the schedule, two things open a check. One is a *claim*: gossip that a member is down or has left, which
-//! this node verifies with its own pings. The other is a broken *promise*: a ping can say when its sender will ping
-//! again, and that ping did not arrive.
+//! Apart from the probe schedule, two things start a check. One is a *claim*, a gossiped report that a member is down
+//! or has left, which this node verifies with its own pings. The other is a missed heartbeat: a ping can *promise* when
+//! its sender will ping again, and that ping did not arrive.
 //!
-//! An `index` is the row of a member. A node is *deaf* if it receives from nobody.
+//! An `index` identifies a member's table row. A node is *deaf* if it receives no packets from any member.
 //!
-//! See [`crate::membership`] for the other terms, and [`crate::protocol::Cx`] for `cx` and the uplink.
+//! See [`crate::membership`] for other terms, and [`crate::protocol::Cx`] for `cx` and the uplink.
 
 use core::time::Duration;
 
@@ -32,7 +32,7 @@ use crate::time::{Instant, millis};
 use crate::wire::membership::Ping;
 use crate::wire::{Writer, tag};
 
-/// Number of direct pings before other members are asked to ping the silent one.
+/// Number of direct pings before indirect probing starts.
 const DIRECT_PINGS: u32 = 2;
 
 impl<P: Peer> Membership<P> {
@@ -62,13 +62,14 @@ impl<P: Peer> Membership<P> {
         let number = check.record_ping(cx.now);
         cx.stats.probes += 1;
 
-        // The member may have restarted, and then cannot decrypt a ping that is encrypted for its former generation.
+        // If the member has restarted, it cannot decrypt a ping addressed to its previous generation.
         #[cfg(feature = "sealed")]
         if check.claim.is_none() && check.stage != Stage::Direct {
             self.intents.push(cx.stats, Target::member(cx.table, index), Intent::PingAnyGeneration(number));
         }
 
-        // On the wire a promise is in hundredths of a second, and 0 is none. `DEAF` says that this node hears nobody.
+        // Promises are encoded in hundredths of a second, with 0 for none. `DEAF` means that this node receives no
+        // packets.
         let to_hundredths = |time| u16::try_from(millis(time).div_ceil(10)).unwrap_or(0) % Ping::DEAF;
         let promise_field = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
         let to = Target::member(cx.table, index);
@@ -103,10 +104,10 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles the timeout of a direct ping: pings again, or asks helpers.
+    /// Handles the timeout of a direct ping by retrying or by starting indirect probes.
     fn on_ping_timeout(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let Some(check) = self.checks.get(cx.table, index) else { return };
-        // The ping may not have left yet. More pings and helpers would lengthen the queue that has caused the timeout.
+        // The ping may still be queued locally. More pings and indirect probes would only lengthen that queue.
         if timing::is_output_delayed(cx) && check.age(cx.now) < cx.config.membership.suspicion.patience {
             return self.set_check_timer(cx, index, ack_timeout(cx, index));
         }
@@ -116,7 +117,7 @@ impl<P: Peer> Membership<P> {
             cx.table.loss.sample(false);
         }
 
-        // A slow path gets one ping less, because a second timeout would delay the helpers for too long.
+        // Skip one ping on a slow path, because a second timeout would delay the indirect probes for too long.
         let is_slow_path = check.age(cx.now) >= cx.config.membership.probe_timeout;
         if check.pings_sent < DIRECT_PINGS - u32::from(is_slow_path) {
             self.queue_ping(cx, index, None);
@@ -129,9 +130,9 @@ impl<P: Peer> Membership<P> {
     /// Sends the next ping that verifies a claim, or accepts the claim after the last one.
     fn verify_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
         let Some(check) = self.checks.get(cx.table, index) else { return };
-        // A claim is verified without helpers. So it needs more direct pings, and still more on a lossy network.
+        // Claims are verified without helpers, so they need more direct pings, especially on a lossy network.
         let max_pings = DIRECT_PINGS + timing::conclusive_pings(cx) / 4;
-        // The pings go in a burst. Only the last one gets a full timeout.
+        // The pings are sent in a burst, and only the last one gets a full timeout.
         let timeout = match max_pings.saturating_sub(check.pings_sent) {
             0 => return self.accept_claim(cx, index, claimed),
             1 => timing::verification_timeout(cx, index),
@@ -141,16 +142,15 @@ impl<P: Peer> Membership<P> {
         self.set_check_timer(cx, index, timeout);
     }
 
-    /// Whether the member missed a ping of an open check, or others report it down. Gossip sent to it may then be
+    /// Whether the member has missed a ping of its open check, or has been reported down. Gossip sent to it may be
     /// wasted.
     pub(crate) fn may_be_down(&self, table: &Table<P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(table, index) else { return false };
         check.claim.is_some() || check.pings_sent > 1
     }
 
-    /// Writes the claim that a member is down or has left into a packet for that member, so that the member can refute
-    /// it. It writes only between the first and the second ping of the check. It writes nothing while many recent
-    /// claims have proved false.
+    /// Piggybacks a claim that a member is down or has left on a packet to that member, so that it can refute it. This
+    /// happens only between the check's first and second ping, and not while many recent claims have been false.
     pub(crate) fn write_claim_against(
         &self,
         now: Instant,
@@ -166,8 +166,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Whether the member is overloaded rather than down: its ack is overdue, but a ping or response from it has
-    /// arrived since the ack was due. Pings from a deaf member do not count.
+    /// Whether the member is overloaded rather than down: its ack is overdue, but a ping or another response has
+    /// arrived from it since the ack was due. Pings marked as `DEAF` do not count.
     pub(in crate::membership) fn is_slow_but_alive(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(cx.table, index) else { return false };
         let timeout = ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
@@ -175,7 +175,7 @@ impl<P: Peer> Membership<P> {
         check.last_response.is_some_and(|at| at > ack_due) || cx.table.notes(index).was_heard_after(ack_due)
     }
 
-    /// Records a response in its sender's open check. Even a late response shows that the sender receives and sends.
+    /// Records a response in the sender's open check. Even a late response proves that the sender can receive and send.
     pub(in crate::membership) fn record_response(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>) {
         let check = from.row.and_then(|index| self.checks.get_mut(cx.table, index));
         if let Some(check) = check.filter(|check| check.member == from.sender) {
@@ -199,7 +199,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Probes each member that promised a ping which did not arrive in time.
+    /// Probes each member whose promised heartbeat is overdue.
     pub(in crate::membership) fn check_promises(&mut self, cx: &mut Cx<'_, P>) {
         while let Some(promise) = self.promises.pop_broken(cx.now) {
             let index = promise.index;
@@ -209,7 +209,7 @@ impl<P: Peer> Membership<P> {
             }
 
             self.probe(cx, index, None);
-            // The member has been silent since its ping was due, not only since this probe.
+            // Count the member as unresponsive from when its heartbeat was due, not from the start of this probe.
             if let Some(check) = self.checks.get_mut(cx.table, index) {
                 check.silent_since = promise.expected;
             }
@@ -220,8 +220,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles an ack if it belongs to a check: measures the round trip, and closes the check if it is open.
-    /// Returns whether the ack belonged to a check.
+    /// If an ack belongs to a check, records its round-trip time and closes the check. Returns whether it belonged to
+    /// one.
     pub(in crate::membership) fn on_check_ack(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -230,7 +230,7 @@ impl<P: Peer> Membership<P> {
     ) -> bool {
         let Some(index) = from.row else { return false };
         let check = self.checks.get(cx.table, index);
-        // An ack from another generation (run) of the member counts only against a claim that the member is gone.
+        // An ack from another generation of the member counts only to disprove a claim that it is down or has left.
         let check = check.filter(|check| check.member == from.sender || check.claim.is_some());
         let rtt = check.and_then(|check| check.round_trip(cx.now, number));
         let (Some(check), Some(rtt)) = (check, rtt) else { return self.on_late_ack(cx, from, index, number) };
@@ -248,7 +248,7 @@ impl<P: Peer> Membership<P> {
             self.responders.insert(cx.now, index);
         }
 
-        // An ack over a stream may include the time to connect, so only datagrams measure the round trip.
+        // An ack over a stream may include connection setup, so only datagrams yield round-trip samples.
         if !timing::renew_peer_delay(cx, index, rtt) && from.lane == Lane::Datagram {
             self.on_rtt_sample(cx, index, rtt);
             if is_fresh {
@@ -260,14 +260,14 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Handles an ack if it belongs to a check that was closed without it. Returns whether it did.
+    /// Handles an ack for a check that has already been closed. Returns whether there was such a check.
     fn on_late_ack(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex, number: u32) -> bool {
         let Some((check, rtt)) = self.checks.find_closed(cx.now, from.sender, number) else { return false };
         if from.lane != Lane::Datagram || check.is_from_before_stall(number) {
             return true;
         }
         if check.helpers.replies == 0 {
-            // Nobody answered in time, so all paths may be this slow.
+            // No helper replied in time either, so all paths may be this slow.
             self.on_rtt_sample(cx, index, rtt);
         } else {
             timing::measure_peer_delay(cx, index, rtt);
@@ -275,7 +275,7 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Updates the estimates of the path and of this node's uplink with the round trip of a ping.
+    /// Feeds a ping's round-trip time into the estimates for the path and for this node's uplink.
     fn on_rtt_sample(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) {
         let has_caught_up = cx.table.record_rtt(cx.now, index, rtt);
         if has_caught_up {
@@ -289,8 +289,7 @@ impl<P: Peer> Membership<P> {
         cx.record_uplink_rtt(index, rtt);
     }
 
-    /// Handles the transport's report that an address is unreachable. If a direct ping to that address awaits its ack,
-    /// the ping times out at once.
+    /// Handles the transport's report that an address is unreachable, by immediately timing out any direct ping to it.
     pub(crate) fn handle_unreachable(&mut self, cx: &Cx<'_, P>, addr: &P) {
         let Some(index) = cx.table.find_addr(addr) else { return };
         if self.checks.get(cx.table, index).is_some_and(|check| check.stage == Stage::Direct) {

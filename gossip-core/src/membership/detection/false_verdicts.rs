@@ -1,5 +1,6 @@
-//! Counts the verdicts of other members that prove false. While there are many, a verdict is checked before it is passed
-//! on. That limits the traffic that a lying member can cause, and changes no timeout.
+//! Counts the *verdicts* (declarations that a member is down) from other members that turn out to be false. While they
+//! are frequent, verdicts are verified before they are forwarded. This limits the traffic that a malicious member can
+//! cause, without affecting any timeout.
 
 use core::time::Duration;
 
@@ -12,13 +13,13 @@ pub(in crate::membership) struct FalseVerdicts {
 }
 
 impl FalseVerdicts {
-    /// Number of recent false verdicts from which verdicts are verified before they are passed on.
+    /// With at least this many recent false verdicts, verdicts are verified before they are forwarded.
     const THRESHOLD: u8 = 3;
     const MAX_COUNTED: u8 = 12;
-    /// Time after which a false verdict is forgotten.
+    /// The count decays by one in each interval of this length.
     const FORGET_AFTER: Duration = Duration::from_secs(20);
 
-    /// Counts a false verdict: the accused member answered.
+    /// Records that a member responded after it had been reported down.
     pub(in crate::membership) fn record(&mut self, now: Instant) {
         *self = Self { count: (self.recent_count(now) + 1).min(Self::MAX_COUNTED), updated_at: now };
     }

@@ -1,9 +1,10 @@
-//! The indirect stage of a [check](super::detect), for the member that asks and for its helpers. In each *round*, this
-//! node pings the silent member, and asks a few helpers to do the same.
+//! Indirect probing, the second stage of a [check](super::detect), for both the requester and its *helpers*. In each
+//! *round*, the requester pings the unresponsive member and asks a few helpers to do the same.
 //!
-//! The replies of helpers show that this node is not cut off. Without them it abstains (Lifeguard, arXiv 1707.00788
-//! §IV-A). That protects the cluster, and hides nothing from the application: the member is shown as suspect, and the
-//! rounds go on until it answers, helpers reply, or this node [decides alone](Membership::try_declare_down_alone).
+//! Replies from helpers show that the requester is not isolated. Without them it *abstains* from reporting the member
+//! (Lifeguard, arXiv 1707.00788 §IV-A), which protects the cluster from false reports. The application still sees the
+//! member as suspect, and the rounds continue until it responds, helpers reply, or the requester [declares it down
+//! alone](Membership::try_declare_down_alone).
 
 use core::time::Duration;
 
@@ -22,26 +23,28 @@ use crate::protocol::{Cx, Source, Target};
 use crate::relay::Signal;
 use crate::wire::membership::{PingReply, PingRequest};
 
-/// Number of replies that this node needs before it accuses a member. One helper may give them in several rounds.
+/// Number of helper replies required before a member is reported as suspect. They may come from the same helper in
+/// different rounds.
 const MIN_REPLIES: usize = 2;
-/// Number of rounds with too few replies after which this node abstains. A slow loop does so after the first.
+/// Number of rounds with too few replies after which this node abstains. With a slow event loop, it abstains after the
+/// first.
 const ROUNDS_BEFORE_ABSTENTION: u8 = 3;
-/// Minimum number of rounds in a cluster that uses relays. They leave time to find a relay.
+/// Minimum number of rounds in a cluster that uses relays, to allow time for finding one.
 const MIN_ROUNDS_WITH_RELAYS: u8 = 2;
 /// Minimum number of rounds in a cluster that uses relays, while this node still fetches profiles.
 const MIN_ROUNDS_WITHOUT_PROFILES: u8 = 6;
-/// Time that the search for a relay needs, in ack timeouts. It sends its last requests after two timeouts, and their
+/// The duration of a relay search, in ack timeouts. The search sends its last probes after two timeouts, and their
 /// responses take two more.
 const RELAY_SEARCH_ACK_TIMEOUTS: u32 = 4;
 
-/// Whether this node's loop is so slow that a round would take several times the patience. Other responses then show
-/// that this node is not cut off, and the helpers work beside the observers.
+/// Whether this node's event loop is so slow that a round would take several suspicion timeouts. In that case any
+/// recent response shows that the node is not isolated, and helpers and observers probe concurrently.
 fn is_loop_slow<P: Peer>(cx: &Cx<'_, P>) -> bool {
     timing::turn_interval(cx) > cx.config.membership.probe_interval
 }
 
 impl<P: Peer> Membership<P> {
-    /// Starts a round.
+    /// Starts a round of indirect probes.
     pub(super) fn ask_helpers(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         #[cfg(feature = "access")]
         if cx.now < self.key_changes_until {
@@ -60,8 +63,8 @@ impl<P: Peer> Membership<P> {
         let age = check.age(cx.now);
         let request = PingRequest { number: check.helpers.request_number, target: check.member.id };
 
-        // Some member other than the helpers may still reach the silent one, and could be its relay. The first round
-        // lasts long enough for the search for such a relay.
+        // A member other than the helpers may be able to reach the target and relay for it. Make the first round long
+        // enough for the relay search.
         let config = &cx.config.membership;
         let mut longest_timeout = ack_timeout(cx, index);
         let awaits_relay_search = check.helpers.rounds == 1 && cx.table.live().len() > config.indirect_probes + 2;
@@ -76,8 +79,8 @@ impl<P: Peer> Membership<P> {
             cx.table.signals.raise(Signal::Unheard);
         }
         for helper in helpers {
-            // A helper that is far from this node may be just as far from the silent member. No round waits for a
-            // helper that reads late, or that is slower than a suspect may be.
+            // A helper that is far from this node may be equally far from the target. However, do not wait for helpers
+            // that are slow to read their packets, or whose ack timeout exceeds the suspicion timeout.
             let timeout = ack_timeout(cx, helper);
             if !timing::is_peer_delayed(cx, helper) && timeout <= config.suspicion.patience {
                 longest_timeout = longest_timeout.max(timeout);
@@ -97,8 +100,8 @@ impl<P: Peer> Membership<P> {
         self.set_check_timer(cx, index, timeout);
     }
 
-    /// Only pings again, because one of the two may lack the new key. Helpers, relays and observers would fill the link on
-    /// which that key arrives.
+    /// Retries the direct ping without escalating, because either side may not have the new cluster key yet. Traffic
+    /// from helpers, relays and observers would congest the link that delivers the key.
     #[cfg(feature = "access")]
     fn await_new_key(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
@@ -107,14 +110,14 @@ impl<P: Peer> Membership<P> {
         self.set_check_timer(cx, index, cx.config.membership.probe_interval);
     }
 
-    /// Whether a member has responded in the last turns of a slow loop.
+    /// Whether any member has responded during the last two iterations of a slow event loop.
     fn has_recent_response(&self, cx: &Cx<'_, P>) -> bool {
         let lately = cx.now.saturating_sub(timing::turn_interval(cx) * 2);
         self.responders.since(lately).next().is_some()
     }
 
-    /// Chooses the helpers of the next round. Random members find the most paths. Where those have not replied, or are
-    /// likely to be down, the members that were heard lately come first.
+    /// Selects the helpers for the next round. Random members cover the most paths, but recently responsive members are
+    /// preferred if earlier helpers did not reply or many members are probably down.
     fn choose_helpers(&self, cx: &mut Cx<'_, P>, index: MemberIndex) -> Sample {
         let mut helpers = Sample::new();
         let Some(check) = self.checks.get(cx.table, index) else { return helpers };
@@ -147,8 +150,8 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
     }
 
-    /// Ends a round that brought no ack. This node accuses the member, asks more helpers, or abstains. A member that
-    /// has shown other signs of life is not suspected.
+    /// Handles a round that ended without an ack, by suspecting the member, starting another round or abstaining. A
+    /// member that has shown other signs of life is not suspected.
     pub(super) fn on_round_timeout(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let is_suspect = cx.table.row(index).status == Status::Suspect;
         if is_suspect && !self.is_slow_but_alive(cx, index) && self.try_declare_down_alone(cx, index) {
@@ -165,8 +168,7 @@ impl<P: Peer> Membership<P> {
             return self.confirm_alive(cx, index, Evidence::Fresh);
         }
 
-        // Finding a relay to the member takes longer than one round. The extra rounds count towards the silence after
-        // which the member is declared down.
+        // Finding a relay takes longer than one round. The extra rounds count towards the suspicion timeout.
         let lacks_profiles = self.profiles.requests() > 0;
         let min_rounds = if lacks_profiles { MIN_ROUNDS_WITHOUT_PROFILES } else { MIN_ROUNDS_WITH_RELAYS };
         let awaits_relay = rounds < min_rounds && cx.table.paths.connectivity.uses_relays();
@@ -180,7 +182,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Goes on with a check without accusing its member, because this node may be cut off or overloaded itself.
+    /// Continues a check without reporting the member, because this node may itself be isolated or overloaded.
     fn abstain(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         if cx.table.row(index).status == Status::Alive {
             cx.stats.abstentions += 1;
@@ -200,13 +202,13 @@ impl<P: Peer> Membership<P> {
         }
         self.show_as_suspect(cx, index);
         if let Some(check) = self.checks.get_mut(cx.table, index) {
-            // The silence so far may be this node's fault, so it does not count towards a verdict of the observers.
+            // The lost pings may be this node's fault, so restart the suspicion timeout.
             check.silent_since = cx.now;
         }
         self.ask_helpers(cx, index);
     }
 
-    /// Handles the reply to a ping request of this node. It says whether the helper got an ack from the silent member.
+    /// Handles a helper's reply, which reports whether it got an ack from the target.
     pub(in crate::membership) fn handle_ping_reply(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -233,7 +235,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Acts as a helper: pings a member on behalf of another one that got no ack from it.
+    /// Acts as a helper by pinging a member on the requester's behalf.
     pub(in crate::membership) fn handle_ping_request(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -249,7 +251,7 @@ impl<P: Peer> Membership<P> {
         let number = cx.rng.u32();
         let row = cx.table.row(index);
         let requester = Requester { addr: from.addr.clone(), request_number: request.number };
-        // A node that cannot send its own probes would help too late, and delay its acks further.
+        // If this node's own probes are backlogged, it would help too late and delay its acks further.
         if !timing::is_output_delayed(cx) && self.indirect.begin(index, row.member, requester, number, retry_at) {
             self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Ping { number, promise: 0 });
         } else {
@@ -257,8 +259,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles the timeouts of pings that this node sent as a helper. After the first timeout it pings again. After the
-    /// second it reports the failure to the requester.
+    /// Handles the timeouts of pings that this node sent as a helper. It retries once, and then reports the failure to
+    /// the requester.
     pub(in crate::membership) fn handle_indirect_timeouts(&mut self, cx: &mut Cx<'_, P>) {
         loop {
             let ack_deadline = |target| cx.now + ack_timeout(cx, target);

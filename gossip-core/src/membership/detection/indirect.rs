@@ -1,5 +1,5 @@
-//! Pings that this node sends on behalf of other members (SWIM §3.1). The requester also gets a reply if the target
-//! does not ack. So a requester that gets no reply learns that it may be cut off itself (Lifeguard §IV-A).
+//! Tracks the pings that this node sends on behalf of other members (SWIM §3.1). The requester gets a negative reply if
+//! the target does not ack, so a requester that gets no reply at all knows that it may be isolated (Lifeguard §IV-A).
 
 use gossip_collections::VecDeque;
 
@@ -7,14 +7,14 @@ use crate::identity::Identity;
 use crate::membership::table::row::MemberIndex;
 use crate::time::Instant;
 
-/// Maximum number of open probes for others. Further requests are ignored.
+/// Maximum number of concurrent probes on behalf of other members. Additional requests are ignored.
 const MAX_INDIRECT_PROBES: usize = 256;
 
 /// The member that asked this node to ping another one.
 #[derive(Debug)]
 pub(in crate::membership) struct Requester<P> {
     pub(in crate::membership) addr: P,
-    /// The number of its request, which the reply repeats.
+    /// The request id, which the reply echoes.
     pub(in crate::membership) request_number: u32,
 }
 
@@ -37,7 +37,7 @@ pub(in crate::membership) enum IndirectStep<P> {
     ReportFailure(Requester<P>),
 }
 
-/// Open probes for others, oldest first.
+/// The in-flight probes on behalf of other members, oldest first.
 #[derive(Debug)]
 pub(in crate::membership) struct IndirectProbes<P> {
     open: VecDeque<IndirectProbe<P>>,
@@ -71,7 +71,7 @@ impl<P: Clone> IndirectProbes<P> {
         has_room
     }
 
-    /// Ends the probe that this ack belongs to, if any. Returns the member that waits for the result.
+    /// Completes the probe that this ack belongs to, if any, and returns its requester.
     pub(in crate::membership) fn on_ack(&mut self, number: u32, sender: Identity) -> Option<Requester<P>> {
         let position =
             self.open.iter().position(|probe| probe.ping_number == number && probe.target_identity == sender)?;

@@ -1,5 +1,5 @@
-//! Failure detection: whom this node pings, what follows from silence, and how observers reach a verdict. Start with
-//! [`detect`] and [`quorum`]. All their times come from [`timing`].
+//! Failure detection: probe scheduling, direct and indirect probes, and the quorum that declares a member down. Start
+//! with [`detect`] and [`quorum`]. All timeouts are computed in [`timing`].
 
 pub(super) mod allowance;
 pub(super) mod checks;

@@ -1,6 +1,7 @@
-//! Chooses the *observers* of a member: the few members that decide whether it has failed. They are those that rank
-//! first by rendezvous hashing (Thaler, Ravishankar, IEEE/ACM ToN 1998). All members agree on the order without
-//! communication, and a member that joins or leaves does not change the order of the others.
+//! Selects a member's *observers*, the few members that decide whether it has failed.
+//!
+//! They are the highest-ranked members by rendezvous hashing (Thaler, Ravishankar, IEEE/ACM ToN 1998). All members
+//! compute the same ranking without communication, and a join or departure does not reorder the other members.
 
 use gossip_collections::SmallVec;
 
@@ -9,19 +10,19 @@ use crate::membership::table::Table;
 use crate::membership::table::row::MemberIndex;
 use crate::peer::Peer;
 
-/// Maximum number of ranked members: the observers, and spare ones in case those do not answer.
+/// Maximum length of a ranking, which includes the observers and spares to replace unresponsive ones.
 pub(super) const MAX_RANKED: usize = 16;
 
 pub(in crate::membership) type Ranked = SmallVec<[MemberIndex; MAX_RANKED]>;
 
-/// Returns the first `count` observers of `subject` among the members that are alive, this node included. It scans all
-/// members, so it is for the few cases of doubt, not for each packet.
+/// Returns the top `count` observers of `subject` among the alive members, including this node. This scans the whole
+/// table, so call it only for suspected members, not for every packet.
 pub(super) fn ranked<P: Peer>(table: &Table<P>, subject: MemberIndex, count: usize) -> Ranked {
     highest_ranked(table, subject, count, &mut table.live().iter().map(|at| MemberIndex(*at)))
 }
 
-/// Like [`ranked`], from its result at an earlier revision of the table. It scans all members only if one of those
-/// observers has changed, or very many rows.
+/// Like [`ranked`], but incrementally updates the result from an earlier table revision. It scans the whole table only
+/// if one of those observers has changed, or too many rows have.
 pub(super) fn ranked_again<P: Peer>(
     table: &Table<P>,
     subject: MemberIndex,

@@ -1,5 +1,5 @@
-//! Detection of a split network. A node cannot tell members that crashed together from members that it is cut off from,
-//! so it reports how many members it still reaches, and out of how many.
+//! Detects network partitions. A node cannot distinguish a partition from many simultaneous crashes, so it reports how
+//! many of the known members it can still reach.
 
 use core::time::Duration;
 
@@ -11,18 +11,18 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Minimum number of missing members, unless this node lost all others. Fewer count as single crashes, in a cluster of
-/// any size. It is also the minimum size of a cluster that can split.
+/// Minimum number of missing members for a partition, unless this node has lost all its peers. Fewer are treated as
+/// individual crashes, whatever the cluster size. This is also the smallest cluster that reports partitions.
 const MIN_MISSING: usize = 3;
-/// A partition is reported when at least one in this many known members is missing. A quarter is one availability zone
-/// of four. The loss of a rack is less, and so is the loss while a cluster replaces its members step by step.
+/// A partition is reported when at least one in this many known members is missing. A quarter corresponds to one of
+/// four availability zones, and is more than a rack failure or a rolling replacement affects.
 const MIN_MISSING_DIVISOR: usize = 4;
-/// A partition is reported again when one in this many known members has come or gone since the last report.
+/// A partition is reported again when the counts have changed by one in this many known members.
 const MIN_CHANGE_DIVISOR: usize = 8;
-/// Maximum delay of a report while members keep coming and going, as a multiple of `suspicion.patience`.
+/// Maximum delay of a report while the counts keep changing, as a multiple of `suspicion.patience`.
 const MAX_REPORT_DELAY_FACTOR: u32 = 4;
 
-/// Number of reachable members, and number of known members: the live members and those that were declared down since.
+/// The number of reachable members, and the cluster size (`roster`), which includes those recently declared down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Split {
     reachable: usize,
@@ -34,7 +34,7 @@ impl Split {
         self.roster - self.reachable
     }
 
-    /// Whether this node lost all others. In a cluster of two that counts as a crash.
+    /// Whether this node has lost all its peers. In a two-member cluster, that is treated as a crash instead.
     fn is_alone(self) -> bool {
         self.reachable == 1 && self.roster >= MIN_MISSING
     }
@@ -43,7 +43,8 @@ impl Split {
         self.is_alone() || self.missing() >= MIN_MISSING && self.missing() * MIN_MISSING_DIVISOR >= self.roster
     }
 
-    /// Whether a partition continues. The threshold is half of that for its start, so that one member cannot toggle it.
+    /// Whether a partition persists. The threshold is half of that for its start, so that one member cannot toggle the
+    /// state.
     fn continues_partition(self) -> bool {
         self.is_alone() || self.missing() * 2 >= MIN_MISSING && self.missing() * MIN_MISSING_DIVISOR * 2 >= self.roster
     }
@@ -54,22 +55,22 @@ impl Split {
     }
 }
 
-/// The latest counts of members, and how steady they are.
+/// The latest member counts, and how long they have been stable.
 #[derive(Clone, Copy, Debug)]
 struct Observation {
     split: Split,
     /// When the counts last changed.
     stable_since: Instant,
-    /// When the current series of changes in quick succession began.
+    /// When the current burst of changes began.
     changing_since: Instant,
 }
 
-/// Present state of the detection, and the last report.
+/// The partition detector's state and its last report.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Partition {
-    /// When to evaluate the partition next. `None` while there seems to be none.
+    /// When to evaluate the counts next, or `None` if no partition is suspected.
     next_check_at: Option<Instant>,
-    /// When the split seemed to begin.
+    /// When the partition was first suspected.
     since: Instant,
     reported: Option<Split>,
     last_observation: Option<Observation>,
@@ -80,8 +81,8 @@ impl Partition {
         self.next_check_at
     }
 
-    /// Takes the current counts. Returns the event to report, once they have not changed for `settle_time`, or have
-    /// kept changing for too long.
+    /// Records the current counts. Returns an event once they have been stable for `settle_time`, or have kept changing
+    /// for too long.
     fn observe<P>(&mut self, now: Instant, split: Split, settle_time: Duration) -> Option<Event<P>> {
         let observation = match self.last_observation {
             Some(last) if last.split == split => last,
@@ -116,7 +117,7 @@ impl Partition {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Begins to watch for a split if enough members went down, or if this node hears nobody.
+    /// Starts monitoring for a partition if enough members have failed, or if this node receives no packets.
     pub(in crate::membership) fn suspect_partition(&mut self, cx: &Cx<'_, P>) {
         while self.recent_failures.front().is_some_and(|at| cx.now.since(*at) > ROSTER_MEMORY) {
             self.recent_failures.pop_front();
@@ -130,7 +131,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Checks once per period whether this node is on one side of a split, and reports changes.
+    /// Evaluates a suspected partition once per probe interval, and reports changes.
     pub(in crate::membership) fn watch_partition(&mut self, cx: &mut Cx<'_, P>) {
         if self.partition.next_check_at.is_none_or(|at| at > cx.now) {
             return;
@@ -153,7 +154,7 @@ impl<P: Peer> Membership<P> {
         self.last_heard_at >= since && !retried.any(|check| cx.table.row(check.index).status.is_live())
     }
 
-    /// Whether this node has heard nobody for so long that it may be cut off itself.
+    /// Whether this node has received nothing from any member for so long that it may be isolated.
     pub(in crate::membership) fn is_deaf(&self, cx: &Cx<'_, P>) -> bool {
         cx.now.since(self.last_heard_at) > timing::hearing_interval(cx) * 2
     }
@@ -165,7 +166,7 @@ mod tests {
 
     const CALM: Duration = Duration::from_secs(2);
 
-    /// Returns the events for these splits, one observation per second, with the second of each event.
+    /// Feeds in one observation per second, and returns the resulting events with their times.
     fn reported(splits: &[(usize, usize)]) -> alloc::vec::Vec<(u64, Event<()>)> {
         let mut partition = Partition::default();
         let observe = |(at, (reachable, roster)): (u64, &(usize, usize))| {

@@ -1,5 +1,5 @@
-//! Pings that other members have promised. A ping can say when its sender will ping this node again. If that next ping
-//! does not arrive in time, the promise is *broken*, and this node probes the sender at once.
+//! Tracks expected heartbeats. A ping can *promise* when its sender will next ping this node. If that ping is overdue,
+//! the promise is *broken*, and this node probes the sender immediately.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -8,8 +8,8 @@ use crate::identity::Identity;
 use crate::membership::table::row::MemberIndex;
 use crate::time::Instant;
 
-/// Maximum number of open promises; further ones are ignored. Each member makes promises only to the few members that
-/// monitor it, so a node usually holds only a few.
+/// Maximum number of pending promises, above which new ones are ignored. Members send promises only to their few
+/// observers, so a node usually has far fewer.
 const MAX_PROMISES: usize = 256;
 
 #[derive(Clone, Copy, Debug)]
@@ -21,7 +21,7 @@ pub(in crate::membership) struct Promise {
     deadline: Instant,
 }
 
-/// The open promises, the last one of each member.
+/// The pending promises. Only the latest from each member is kept.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Promises {
     open: Vec<Promise>,
@@ -30,7 +30,7 @@ pub(in crate::membership) struct Promises {
 }
 
 impl Promises {
-    /// Notes that the member will send its next ping at `expected`. The ping may take up to `grace` longer.
+    /// Records that the member's next ping is due at `expected`, with a grace period of `grace`.
     pub(super) fn insert(&mut self, index: MemberIndex, member: Identity, expected: Instant, grace: Duration) {
         let deadline = expected + grace;
         let promise = Promise { index, member, expected, deadline };
@@ -56,7 +56,7 @@ impl Promises {
         None
     }
 
-    /// Postpones all promises that would be broken before `until`.
+    /// Extends all deadlines to at least `until`.
     pub(super) fn postpone(&mut self, until: Instant) {
         for open in self.open.iter_mut().filter(|open| open.deadline < until) {
             open.expected = until;

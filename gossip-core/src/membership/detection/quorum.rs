@@ -1,13 +1,13 @@
 //! Decides by quorum whether a suspected member is down, similar to Rapid (Suresh et al., ATC 2018 §4.1).
 //!
-//! Each member has a few *observers*, on which all members agree. A node that gets no ack from a member, an *accuser*,
-//! notifies only the observers of that suspect. Each of them pings the suspect itself. When enough of them have had no
-//! ack for long enough, one declares the suspect down and gossips that *verdict*. To its receivers the verdict is a
-//! *claim*: they ping the suspect before they accept it. A node that gets an ack sends a *veto*, which ends the
-//! suspicion. The *patience* is the time for which a suspect may be silent.
+//! Each member has a few *observers*, on which all members agree. A node whose probe fails (an *accuser*) notifies only
+//! the suspect's observers, which then ping the suspect themselves. When enough of them have had no ack for the
+//! suspicion timeout, one declares the suspect down and gossips that *verdict*. Receivers treat the verdict as an
+//! unverified *claim*, and ping the suspect before they accept it. Any node that gets an ack sends a *veto*, which
+//! cancels the suspicion.
 //!
-//! Observers are the members that this node does not suspect, so any two survivors are a quorum. A node that gets
-//! neither confirmations nor a veto decides alone, after a longer wait.
+//! Observers are selected from the members that this node does not suspect, so any two survivors form a quorum. A node
+//! that gets neither confirmations nor a veto decides alone, after a longer timeout.
 
 use core::time::Duration;
 
@@ -28,25 +28,25 @@ use crate::protocol::{Cx, Source, Target};
 use crate::time::millis;
 use crate::wire::membership::Suspicion;
 
-/// Number of pings that a suspect gets at four per probe interval. After that it gets one per interval.
+/// Number of pings sent to a suspect at the fast rate of four per probe interval. After that, it gets one per interval.
 const MAX_FAST_PINGS: u8 = 24;
-/// A node that decides alone waits longer for each member that could have confirmed, up to this many. The more members are
-/// silent together, the more likely the fault is this node's own.
+/// A node that decides alone extends its timeout for each member that could have confirmed, up to this many. The more
+/// members are unresponsive at the same time, the more likely it is that this node is at fault.
 const MAX_WITNESSES: usize = 5;
-/// The same number if another member accuses the suspect, too.
+/// Replaces [`MAX_WITNESSES`] if another member has also reported the suspect.
 const MAX_WITNESSES_IF_SECONDED: u32 = 2;
 
-/// How recent the sign is that a member is alive.
+/// How recent the evidence is that a member is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Evidence {
-    /// The member has just responded. Other members that suspect it are told so.
+    /// The member has just responded. Other members that suspect it are notified.
     Fresh,
     /// An ack that was read late, or another member's veto. It ends only this node's own suspicion.
     Stale,
 }
 
 impl<P: Peer> Membership<P> {
-    /// Suspects a member that does not answer although others do.
+    /// Starts suspecting a member that does not respond although its helpers do.
     pub(in crate::membership) fn suspect(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         check.stage = Stage::Suspected;
@@ -82,7 +82,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Takes the next step against a suspect: decides, or pings it again and notifies its observers.
+    /// Advances a suspicion: declares the member down, or pings it again and notifies its observers.
     pub(super) fn advance_suspicion(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let ranked = observers::ranked(cx.table, index, MAX_RANKED);
         let me = cx.me.id;
@@ -107,8 +107,8 @@ impl<P: Peer> Membership<P> {
 
         let case = check.case();
         let is_fast_phase = case.pings < MAX_FAST_PINGS;
-        // Notify the observers with the first ping, so that they ping, too. Repeat that about once per probe interval
-        // while too few have confirmed, and shortly before the decision.
+        // Notify the observers with the first ping, so that they start probing too. Repeat this about once per probe
+        // interval while too few have confirmed, and shortly before the timeout expires.
         let has_enough_accusers = case.accusers.len() >= case.needed(&config.suspicion, cx.table);
         let is_decision_near = silent + config.probe_interval >= patience;
         if case.pings == 0 || (case.pings % 4 == 0 || !is_fast_phase) && (is_decision_near || !has_enough_accusers) {
@@ -130,7 +130,8 @@ impl<P: Peer> Membership<P> {
         self.checks.wake_by(until);
     }
 
-    /// Declares the member down if it has been silent for long enough towards enough observers. Returns whether it did.
+    /// Declares the member down if the suspicion timeout has expired and enough observers have confirmed. Returns
+    /// whether it did.
     fn try_declare_down(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> bool {
         #[cfg(feature = "access")]
         if cx.now < self.key_changes_until {
@@ -144,7 +145,7 @@ impl<P: Peer> Membership<P> {
             return false;
         };
 
-        // An observer that still gets no answer repeats its suspicion within this time.
+        // An observer that still gets no ack repeats its suspicion within this time.
         let excess_ack_timeout = timing::excess_ack_timeout(cx, index);
         let validity = cx.config.membership.probe_interval * 5 / 2 + excess_ack_timeout;
         let silent = cx.now.since(*silent_since);
@@ -159,7 +160,7 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Declares a suspect down without confirmations, if it has been silent for long enough. Returns whether it did.
+    /// Declares a suspect down without confirmations if the extended timeout has expired. Returns whether it did.
     pub(super) fn try_declare_down_alone(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> bool {
         #[cfg(feature = "access")]
         if cx.now < self.key_changes_until {
@@ -169,15 +170,16 @@ impl<P: Peer> Membership<P> {
         let witnesses = self.repair.estimated_live(cx.table).saturating_sub(2).min(MAX_WITNESSES) as u32;
         let per_witness = timing::witness_timeout(cx);
         let time_for_helpers = timing::excess_ack_timeout(cx, index) * witnesses.min(2);
-        // A second accuser makes a fault of this node less likely. The other observers may be deaf, or lack the row.
+        // A second accuser makes a local fault less likely. The other observers may be isolated, or may not know the
+        // member.
         let is_seconded = check.case.as_ref().is_some_and(|case| case.accusers.len() > 1);
         let witnesses = if is_seconded { witnesses.min(MAX_WITNESSES_IF_SECONDED) } else { witnesses };
         let mut wait = timing::suspicion_timeout(cx, index) + per_witness * witnesses + time_for_helpers;
-        // If another silent member has just returned, a cut may be healing.
+        // If another unresponsive member has just recovered, a partition may be healing.
         if cx.now.since(self.minority.returned_at()) < cx.config.membership.suspicion.patience {
             wait += per_witness;
         }
-        // Packet loss cannot explain that nobody at all is heard.
+        // Packet loss is not a plausible explanation if this node receives nothing at all.
         let may_be_loss = check.pings_sent < timing::conclusive_pings(cx) && !self.is_deaf(cx);
         if check.age(cx.now) < wait || may_be_loss {
             return false;
@@ -187,7 +189,8 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Handles a claim that a member is down or has left. It is believed if the member does not answer here either.
+    /// Starts verifying a claim that a member is down or has left. It is accepted if the member does not respond to
+    /// this node either.
     pub(in crate::membership) fn on_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
         if self.checks.get(cx.table, index).is_none() {
             self.probe(cx, index, None);
@@ -197,15 +200,15 @@ impl<P: Peer> Membership<P> {
             check.claim = Some(claimed);
             cx.stats.claims += 1;
             self.expedite_check(cx, index);
-            // The claim is passed on at once, unless many proved false or this node may be cut off. Receivers drop it
-            // if the member answers.
+            // Forward the claim immediately, unless many have been false or this node may be partitioned. Receivers
+            // discard it if the member responds to them.
             if !self.false_verdicts.are_frequent(cx.now) && !self.is_in_minority(cx.table) {
                 self.spread(cx, index);
             }
         }
     }
 
-    /// Speeds up the check of a member that others report down: its remaining pings follow soon.
+    /// Sends a check's remaining pings sooner, because the member has been reported down.
     fn expedite_check(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
         let soon = cx.now + timing::ping_spacing(cx);
         if let Some(check) = self.checks.get_mut(cx.table, index) {
@@ -225,8 +228,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Closes the check of a member that has proved alive. With fresh evidence, the members that reported it silent
-    /// and the observers that were notified get a veto, which ends their suspicion, too.
+    /// Closes the check of a member that has proved to be alive. If the evidence is fresh, sends a veto to the accusers
+    /// and the notified observers, which cancels their suspicions too.
     pub(in crate::membership) fn confirm_alive(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, evidence: Evidence) {
         let Some(mut check) = self.checks.close(cx.table, index) else { return };
         let fresh = evidence == Evidence::Fresh;
@@ -243,7 +246,8 @@ impl<P: Peer> Membership<P> {
 
         let member = check.member;
         let case = check.case.take();
-        // The ack may still come. It is the only measure of a slow member, whose relay tests or helpers answer first.
+        // Keep waiting for the ack. It is the only way to measure a slow member whose path probes or helpers respond
+        // first.
         if check.stage != Stage::Direct {
             self.checks.await_late_acks(cx.now, check);
         }
@@ -260,7 +264,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Marks a suspect as alive again. If it came close to being declared down, it may be silent for longer next time.
+    /// Marks a suspect as alive again. If it was close to being declared down, its next suspicion timeout is longer.
     fn withdraw_suspicion(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, check: &Check) {
         if cx.table.row(index).status != Status::Suspect {
             return;
@@ -276,7 +280,7 @@ impl<P: Peer> Membership<P> {
         self.show_as_alive(cx, index);
     }
 
-    /// Handles a report that a suspect did not answer another member. Only the suspect's observers follow it up.
+    /// Handles another member's suspicion report. Only the suspect's observers act on it.
     pub(in crate::membership) fn handle_suspicion(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -312,7 +316,8 @@ impl<P: Peer> Membership<P> {
                     return;
                 }
                 self.probe(cx, index, None);
-                // The accuser has asked helpers already. On a slow path there is no time to begin with direct pings.
+                // The accuser has already tried indirect probes, and on a slow path there is no time to start with
+                // direct pings.
                 if ack_timeout(cx, index) > cx.config.membership.probe_timeout / 4 {
                     self.ask_helpers(cx, index);
                 }
@@ -321,7 +326,8 @@ impl<P: Peer> Membership<P> {
             check.case().ranked = ranked;
         }
 
-        // This process was stalled just now, so the report may be old. It causes a ping, but is no confirmation.
+        // This process has just stalled, so the report may be stale. It triggers a ping, but does not count as a
+        // confirmation.
         if timing::is_input_stale(cx) {
             return;
         }
@@ -337,25 +343,26 @@ impl<P: Peer> Membership<P> {
         let patience = timing::suspicion_timeout(cx, index);
         let refutations = cx.table.notes(index).refutations();
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-        // Reports of others account for at most half of the time that the suspect may be silent.
+        // Other members' reports can account for at most half of the suspicion timeout.
         let age = Duration::from_millis(u64::from(suspicion.age) * 100).min(patience / 2);
         let silent_since = cx.now.saturating_sub(age);
-        // If the suspect has proved alive since the reported time, the report covers an earlier silence.
+        // If the suspect has proved to be alive since the reported time, the report refers to an earlier outage.
         if !refutations.was_refuted_after(silent_since) {
             check.silent_since = check.silent_since.min(silent_since);
         }
         let accuser_patience = Duration::from_millis(u64::from(suspicion.patience) * 100);
-        // The decision waits for the next ping, because a process that was stalled reads many old reports at once.
+        // Defer the decision until the next ping, because a process that has stalled reads many stale reports in a
+        // burst.
         check.case().accuse(cx.now, cx.table, from.sender.id, accuser_patience);
     }
 
-    /// Charges a suspicion to its sender's rate limit. Returns whether this node may send a packet in reaction.
+    /// Charges a suspicion to its sender's rate limit. Returns whether this node may send a packet in response.
     fn take_suspicion_token(cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let accuser = cx.table.find_addr(from.addr).or(from.row).unwrap_or(ME);
         cx.table.notes_mut(accuser).trouble_mut().suspicions.take(cx.now, Allowance::SUSPICIONS)
     }
 
-    /// Handles a report that a suspected member answered somebody else.
+    /// Handles a veto, which reports that a suspect has responded to another member.
     pub(in crate::membership) fn handle_veto(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, member: Identity) {
         if !from.is_known() || !cx.config.keeps(Safeguard::Veto) {
             return;
@@ -368,11 +375,12 @@ impl<P: Peer> Membership<P> {
     }
 }
 
-/// Whether a member is known to answer late, and has just pinged this node.
+/// Whether a member is known to respond slowly, and has recently pinged this node.
 fn is_only_late<P: Peer>(cx: &Cx<'_, P>, member: Identity) -> bool {
     let Some(index) = cx.table.find(member.id) else { return false };
     let patience = cx.config.membership.suspicion.patience;
-    // If all answer late, this node may be the one that lags. The last ping is then a round trip old.
+    // If all responses are late, this node may be the slow one, in which case the last ping is already a round trip
+    // old.
     let lately = cx.now.saturating_sub(patience.saturating_sub(cx.table.typical_round_trip()));
     cx.table.live_row(index).is_some_and(|row| row.member == member)
         && timing::is_peer_delayed(cx, index)

@@ -1,4 +1,5 @@
-//! The members that have responded to this node lately. They are its helpers when many others are silent.
+//! Tracks the members that have recently responded to this node. They are preferred for indirect probes when many
+//! members are unresponsive.
 
 use gossip_collections::SmallVec;
 
@@ -9,7 +10,7 @@ use crate::time::Instant;
 /// Number of members kept in [`Responders`].
 const MAX_RESPONDERS: usize = 8;
 
-/// The members that have last responded to this node, and when. The newest comes first.
+/// The most recent responders and their response times, newest first.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Responders(SmallVec<[(Instant, MemberIndex); MAX_RESPONDERS]>);
 

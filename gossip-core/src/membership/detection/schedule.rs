@@ -1,10 +1,10 @@
-//! Chooses the member that this node pings in each period (`probe_interval`).
+//! Selects the member that this node pings in each protocol period (`probe_interval`).
 //!
-//! This node pings its own [observers] in turn. Each such ping [promises](super::promises) the time
-//! until the next ping to that observer. So an observer notices at once when this node falls silent.
+//! The node pings its own [observers] in rotation. These pings act as heartbeats: each [promises](super::promises) the
+//! time of the next one, so an observer notices immediately when this node stops responding.
 //!
-//! Every fifth ping goes to a random member instead. A *round* is a shuffled list of all live members, and these pings
-//! work through it (SWIM §4.3). So every member is pinged by somebody, even if its observers have failed.
+//! Every fifth ping instead goes to the next member of a *round*, which is a shuffled list of all live members (SWIM
+//! §4.3). This ensures that every member is probed even if its observers have failed.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -20,10 +20,10 @@ use crate::time::Instant;
 /// One ping in this many goes to a random member instead of an observer.
 const RANDOM_PING_EVERY: u32 = 5;
 
-/// The ping that is to be sent in this period.
+/// The ping to send in the current period.
 pub(in crate::membership) struct ScheduledPing {
     pub(in crate::membership) target: MemberIndex,
-    /// The time until this node pings the same member again. `None` for a random member, which is promised nothing.
+    /// The time until this node pings the same member again, or `None` for a random target.
     pub(in crate::membership) promise: Option<Duration>,
 }
 
@@ -32,21 +32,21 @@ pub(in crate::membership) struct Schedule {
     next_ping_at: Instant,
     /// Number of periods so far. It wraps around.
     period_count: u32,
-    /// The observers of this node, which it pings in turn.
+    /// This node's observers, which it pings in rotation.
     observers: Ranked,
     /// Position in `observers` of the one that was pinged last.
     last_observer_position: usize,
-    /// The member table's change counter at the time when `observers` was computed.
+    /// The table revision for which `observers` was computed.
     table_revision: u64,
-    /// The members in the order in which they get the random pings.
+    /// The shuffled list of targets for random pings.
     round: Vec<MemberIndex>,
     /// Position in `round` of the next member to ping.
     round_cursor: usize,
 }
 
 impl Schedule {
-    /// Creates the schedule. The first ping is due at a random time within one period, so that members which start
-    /// together do not ping in step.
+    /// Creates the schedule. The first ping is due at a random time within one period, so that members that start
+    /// together do not ping in lockstep.
     pub(in crate::membership) fn new(now: Instant, config: &MembershipConfig, rng: &mut Rng) -> Self {
         let interval_micros = config.probe_interval.as_micros() as usize;
         Self {
@@ -81,7 +81,7 @@ impl Schedule {
         self.round.swap(last, position);
     }
 
-    /// Returns the ping to send if a new period has begun. Returns `None` before that, or if there is nobody to ping.
+    /// Returns the ping to send if a new period has begun, or `None` if it has not or there is no member to ping.
     pub(in crate::membership) fn poll_ping<P: Peer>(
         &mut self,
         now: Instant,
@@ -93,8 +93,8 @@ impl Schedule {
             return None;
         }
 
-        // The next period is counted from the planned start of this one, so that a late timer does not delay the
-        // promised pings. If the timer was late by a whole period, it is counted from now.
+        // Count the next period from the scheduled start of this one, so that a late timer does not delay the promised
+        // pings. If the timer was a whole period late, count from now.
         let interval = config.probe_interval;
         let planned = self.next_ping_at + interval;
         self.next_ping_at = if planned > now { planned } else { now + interval };

@@ -1,6 +1,6 @@
-//! The evidence against a suspected member. Only [accusers](super::quorum) that are [observers](super::observers) of
-//! the suspect count as confirmations. Observers are ranked by a hash, and the members next in rank are *spares*, which
-//! are asked if too few observers confirm.
+//! Collects the reports against a suspected member. Only [accusers](super::quorum) that are
+//! [observers](super::observers) of the suspect count as confirmations. If too few observers confirm, the next members
+//! in the ranking are asked as *spares*.
 
 use core::time::Duration;
 
@@ -15,36 +15,36 @@ use crate::membership::table::row::MemberIndex;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Maximum number of accusers remembered for one member.
+/// Maximum number of accusers tracked per suspect.
 const MAX_ACCUSERS: usize = 16;
-/// Number of spare observers added each time that the present ones do not suffice.
+/// Number of spare observers added after each round with too few confirmations.
 const SPARES_PER_ROUND: usize = 3;
 
-/// A member that got no answer from the suspect.
+/// A member that got no ack from the suspect.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::membership) struct Accuser {
     pub(in crate::membership) by: NodeId,
-    /// When the accuser last reported this.
+    /// When the accuser last reported the suspect.
     at: Instant,
-    /// How long the accuser allows the suspect to be silent. Its report counts only after a silence of that length.
+    /// The accuser's suspicion timeout. Its report counts only once the suspect has been unresponsive for this long.
     patience: Duration,
 }
 
-/// Evidence that a member does not answer.
+/// The evidence that a member is unresponsive.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Case {
-    /// Members that got no answer, including this node once it got none.
+    /// The members whose probes failed, which can include this node.
     pub(super) accusers: SmallVec<[Accuser; 4]>,
-    /// Members whose confirmation counts, by rank: first the observers, then spare ones.
+    /// The members whose confirmations count, in rank order: first the observers, then the spares.
     pub(super) ranked: Ranked,
-    /// Number of pings sent since this node suspects the member.
+    /// Number of pings sent since this node started suspecting the member.
     pub(in crate::membership) pings: u8,
     /// Number of times that suspicions were sent while too few observers had confirmed.
     pub(super) spares: u8,
 }
 
 impl Case {
-    /// Records that `by` got no ack. If the list is full, an observer replaces an accuser that is no observer.
+    /// Records that `by` got no ack. If the list is full, an observer replaces an accuser that is not an observer.
     pub(super) fn accuse<P: Peer>(&mut self, now: Instant, table: &Table<P>, by: NodeId, patience: Duration) {
         let accuser = Accuser { by, at: now, patience };
         let position = self.accusers.iter().position(|accuser| accuser.by == by);
@@ -61,8 +61,8 @@ impl Case {
         self.ranked.iter().any(|index| table.row(*index).member.id == by)
     }
 
-    /// Returns the observers to notify now. Spare observers are added in place of observers that are suspected
-    /// themselves, and each time that too few confirmed.
+    /// Returns the observers to notify now. Spares are added for observers that are themselves suspected, and after
+    /// each round with too few confirmations.
     pub(super) fn observers_to_notify<P: Peer>(&self, config: &SuspicionConfig, table: &Table<P>) -> &[MemberIndex] {
         let doubtful = |index: &&MemberIndex| table.row(**index).status == Status::Suspect;
         let doubtful = self.ranked.iter().take(config.observers).filter(doubtful).count();
@@ -84,7 +84,8 @@ impl Case {
         self.accusers.iter().filter(counts).map(|accuser| accuser.by).collect()
     }
 
-    /// Number of observers that must confirm. If fewer are alive, all must. It takes two, if the suspect has two peers.
+    /// Returns the number of confirmations required. If fewer observers are alive, all must confirm. The minimum is
+    /// two, provided that the suspect has two peers.
     pub(in crate::membership) fn needed<P: Peer>(&self, config: &SuspicionConfig, table: &Table<P>) -> usize {
         let least = table.live().len().saturating_sub(1).clamp(1, 2);
         config.confirmations.min(self.ranked.len().max(least))
@@ -101,7 +102,8 @@ mod tests {
         Instant::from_micros(seconds * 1_000_000)
     }
 
-    /// Returns a table with this node alone, its id, and a case in which it is the only observer.
+    /// Returns a table that contains only this node, the node's id, and an empty case with the node as its only
+    /// observer.
     fn observed_by_me() -> (Table<u64>, NodeId, Case) {
         let mut rng = crate::random::Rng::new([1; 32]);
         let me = crate::identity::Identity::new(NodeId::from_name("me"), 1);

@@ -1,4 +1,4 @@
-//! Members that the application vouches for.
+//! Adds members supplied by the application directly to the member table, without a join handshake.
 
 use crate::identity::Identity;
 use crate::membership::{Claim, Membership, Record, Status};
@@ -6,7 +6,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 
 impl<P: Peer> Membership<P> {
-    /// Adds members to the table without spreading them.
+    /// Adds members to the table as alive, without gossiping them.
     pub(crate) fn assume(&mut self, cx: &mut Cx<'_, P>, members: impl ExactSizeIterator<Item = (Identity, P)>) {
         let room = cx.config.membership.max_members.saturating_sub(cx.table.len());
         cx.table.reserve(members.len().min(room));

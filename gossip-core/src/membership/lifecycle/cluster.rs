@@ -1,9 +1,8 @@
-//! The cluster's identity, and the address at which others see this node.
+//! Maintains the cluster id, and detects the address at which other members see this node.
 //!
-//! The first member that lets another one in creates an identity for the cluster, and joiners learn it. Addresses are
-//! reused, so a member that looks for one that failed may meet a member of another cluster. The two clusters become one
-//! only if the application on one side asked to join the other. Joiners that send no CLUSTER section are let in without
-//! this check.
+//! The first member to accept a join creates the cluster id, and joiners learn it. Addresses get reused, so a member
+//! that retries a failed peer may reach an unrelated cluster. Two clusters therefore merge only if the application on
+//! one side asked to join the other. Joiners that send no CLUSTER section are accepted without this check.
 
 use crate::event::Event;
 use crate::explain::explain;
@@ -16,25 +15,25 @@ use crate::relay::Signal;
 use crate::time::Instant;
 use crate::wire::{Writer, read_peer, tag};
 
-/// One ping in this many carries the identity.
+/// One ping in this many carries the cluster id.
 const PINGS_PER_IDENTITY: u32 = 16;
-/// Flag for a sender whose application named the receiver as a contact.
+/// Flag: the sender's application configured the receiver as a contact.
 const ASKED_FOR: u8 = 1;
 
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Cluster {
     id: Option<u64>,
-    /// Sender of the packet that is being read, and what it said about its cluster.
+    /// The sender and content of the most recent CLUSTER section.
     told: Option<(Identity, Claim)>,
-    /// The last joiner that was refused.
+    /// The most recently rejected joiner.
     refused: Option<NodeId>,
-    /// Whether a contact last saw this node at another address than the advertised one.
+    /// Whether the last address observed by a contact differed from the advertised one.
     seen: bool,
-    /// Whether the identity of a former generation was restored.
+    /// Whether the cluster id was restored from a previous generation.
     resumed: bool,
 }
 
-/// The sender's cluster, and whether its application named this node as a contact.
+/// The content of a CLUSTER section: the sender's cluster id, and whether it has this node as a contact.
 #[derive(Clone, Copy, Debug)]
 struct Claim {
     id: Option<u64>,
@@ -42,23 +41,23 @@ struct Claim {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Returns the cluster's identity; `None` until this node has met another member.
+    /// Returns the cluster id, or `None` until this node has met another member.
     pub(crate) fn cluster_id(&self) -> Option<u64> {
         self.cluster.id
     }
 
-    /// Restores the identity that a former generation of this node knew.
+    /// Restores the cluster id that a previous generation of this node saved.
     pub(crate) fn resume_cluster(&mut self, id: u64) {
         self.learn_cluster(Some(id));
         self.cluster.resumed = true;
     }
 
-    /// Keeps the lower one of two identities, so that all members arrive at the same.
+    /// Keeps the lower of two cluster ids, so that all members converge on the same one.
     fn learn_cluster(&mut self, id: Option<u64>) {
         self.cluster.id = [self.cluster.id, id].into_iter().flatten().filter(|id| *id != 0).min();
     }
 
-    /// Adds the cluster's identity to a packet.
+    /// Writes the CLUSTER section.
     pub(in crate::membership) fn write_cluster(&self, to: &P, packet: &mut Writer<'_>) {
         let merges = self.handshakes.get(to).is_some_and(|handshake| handshake.merge == Merge::Always);
         let flags = if merges { ASKED_FOR } else { 0 };
@@ -68,7 +67,7 @@ impl<P: Peer> Membership<P> {
         });
     }
 
-    /// Adds the cluster's identity to a ping now and then.
+    /// Adds the CLUSTER section to a fraction of the pings.
     pub(in crate::membership) fn write_cluster_rarely(&self, number: u32, to: &P, packet: &mut Writer<'_>) {
         if number % PINGS_PER_IDENTITY == 0 && self.cluster.id.is_some() {
             self.write_cluster(to, packet);
@@ -97,7 +96,7 @@ impl<P: Peer> Membership<P> {
                     let hidden = from.lane == Lane::Stream || seen != cx.table.row(crate::membership::ME).addr;
                     cx.table.signals.raise(Signal::Welcomed { row, addr: from.addr.clone(), hidden });
                 }
-                // A connection has a port of its own.
+                // Ignore connections, because their source port is ephemeral.
                 if from.lane == Lane::Datagram {
                     self.seen_at(cx, seen);
                 }
@@ -108,7 +107,7 @@ impl<P: Peer> Membership<P> {
 
     fn seen_at(&mut self, cx: &mut Cx<'_, P>, observed: P) {
         let advertised = cx.table.row(crate::membership::ME).addr.clone();
-        // Behind NAT, a contact may be the outer address of this node.
+        // Behind NAT, one of the contacts may be this node's own external address.
         self.address_book.note_member(cx, &observed);
         let differs = observed != advertised;
         if core::mem::replace(&mut self.cluster.seen, differs) != differs {
@@ -116,12 +115,12 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Whether to let in a joiner that proved its address. A joiner from another cluster is refused, unless an
-    /// application on either side named the other, or the joiner is a known member that came back.
+    /// Whether to accept a joiner that has proved its address. A joiner from another cluster is rejected, unless either
+    /// side has the other as a contact or the joiner is a known member that has returned.
     pub(in crate::membership) fn admits_joiner(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let told = self.cluster.told.take().filter(|(sender, _)| *sender == from.sender);
         let Some((_, told)) = told else { return true };
-        // Parts of a cluster that restart without its identity each create a new one.
+        // Parts of a cluster that restart without the saved cluster id each create a new one.
         let remembered = !self.cluster.resumed && self.address_book.is_remembered(from.addr);
         let known = remembered || cx.table.find(from.sender.id).is_some();
         if told.id == self.cluster.id || told.asked_for || known || self.address_book.is_named(from.addr) {
@@ -140,7 +139,7 @@ impl<P: Peer> Membership<P> {
         false
     }
 
-    /// Creates the cluster's identity when the first joiner is let in.
+    /// Creates the cluster id when the first joiner is accepted.
     pub(in crate::membership) fn ensure_cluster_id(&mut self, cx: &Cx<'_, P>) {
         if self.cluster.id.is_none() {
             self.learn_cluster(Some(self.cookies.make(
@@ -151,7 +150,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Takes over the identity of the cluster that let this node in.
+    /// Merges in the id of the cluster that has accepted this node.
     pub(in crate::membership) fn joined_cluster(&mut self, from: &Source<'_, P>) {
         let told = self.cluster.told.take().filter(|(sender, _)| *sender == from.sender);
         self.learn_cluster(told.and_then(|(_, told)| told.id));

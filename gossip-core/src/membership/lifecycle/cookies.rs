@@ -1,4 +1,4 @@
-//! Cookies, by which a joiner proves its address.
+//! Stateless cookies, which a joining node echoes to prove that it owns its source address.
 
 use core::hash::Hasher as _;
 use core::time::Duration;
@@ -10,10 +10,10 @@ use crate::peer::Peer;
 use crate::random::Rng;
 use crate::time::Instant;
 
-/// Length of a cookie period. A cookie is valid in the period in which it was made, and in the next one.
+/// The length of a cookie epoch. A cookie is valid in the epoch in which it was issued, and in the next one.
 const COOKIE_LIFE: Duration = Duration::from_secs(30);
 
-/// Proof of addresses without any state: a cookie is SipHash-2-4 of address, id and time under a secret of this node.
+/// Issues and verifies cookies. A cookie is SipHash-2-4 of the address, id and epoch, keyed with this node's secret.
 #[derive(Debug)]
 pub(in crate::membership) struct Cookies {
     secret: [u8; 16],
@@ -43,7 +43,7 @@ impl Cookies {
         hasher.write(&epoch.to_be_bytes());
         hasher.write(id.as_bytes());
         hasher.write(&encoded[..len]);
-        // Zero stands for no cookie.
+        // Zero is reserved to mean "no cookie".
         hasher.finish().max(1)
     }
 }

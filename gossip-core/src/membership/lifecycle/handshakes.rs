@@ -1,4 +1,5 @@
-//! The joins in flight. A handshake sends JOIN once, or repeats it for `join_timeout`. It is forgotten after that time.
+//! Tracks in-flight join handshakes. A handshake sends JOIN either once or repeatedly, and expires after
+//! `join_timeout`.
 
 use alloc::vec::Vec;
 
@@ -6,25 +7,26 @@ use crate::config::MembershipConfig;
 use crate::membership::address_book::merging::Merge;
 use crate::time::Instant;
 
-/// Maximum number of handshakes.
+/// Maximum number of concurrent handshakes.
 pub(in crate::membership) const MAX_HANDSHAKES: usize = 64;
-/// Number of questions to each contact after which the time between two of them doubles, and how often it does. Many
-/// members may join through one contact behind a slow link.
+/// Number of attempts per contact before exponential backoff starts, and the maximum number of doublings. The backoff
+/// matters because many members may join through one contact on a slow link.
 const BRISK: u32 = 3;
 const MAX_DOUBLINGS: u32 = 2;
-/// Longest time to wait for a contact's second answer, in units of `join_retry`. The contact may have been down before.
+/// Maximum wait for a contact's second response, in units of `join_retry`. The first response may have been slow only
+/// because the contact was down.
 const LONGEST_WAIT: u32 = 8;
-/// Number of further questions that repeat a cookie. A join then does not start over for each lost packet. Later
-/// questions have none, because a contact that has restarted may be unable to read those with a cookie.
+/// Number of retries that reuse a cookie, so that one lost packet does not restart the handshake. Later retries omit
+/// it, because a contact that has restarted may be unable to decrypt requests that have a cookie.
 const COOKIE_REPEATS: u8 = 2;
 
-/// The kinds of handshakes, the least important first.
+/// The kinds of handshake, in ascending priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::membership) enum Kind {
-    /// No further JOIN is sent. A late response still counts.
+    /// JOIN is not retried, but a late response is still accepted.
     Single,
     Repeated,
-    /// JOIN is repeated, and the application waits for the outcome.
+    /// JOIN is retried, and the outcome is reported to the application.
     Reported,
 }
 
@@ -34,9 +36,9 @@ pub(in crate::membership) struct Handshake<P> {
     kind: Kind,
     pub(in crate::membership) merge: Merge,
     began_at: Instant,
-    /// When the first JOIN was sent that has got no cookie.
+    /// When the oldest JOIN that is still waiting for a cookie was sent.
     pub(in crate::membership) asked_at: Option<Instant>,
-    /// The last cookie, and the number of JOINs that will still repeat it.
+    /// The most recent cookie, and the number of retries that will still use it.
     cookie: u64,
     cookie_repeats: u8,
 }
@@ -46,7 +48,7 @@ impl<P> Handshake<P> {
         self.kind != Kind::Single
     }
 
-    /// Whether another JOIN would come too soon.
+    /// Whether it is too soon to send an additional JOIN.
     pub(in crate::membership) fn is_busy(&self, now: Instant, config: &MembershipConfig) -> bool {
         self.is_repeated() || now < self.began_at + config.join_retry
     }
@@ -54,12 +56,12 @@ impl<P> Handshake<P> {
 
 #[derive(Debug)]
 pub(in crate::membership) struct Handshakes<P> {
-    /// The oldest comes first.
+    /// The handshakes, oldest first.
     open: Vec<Handshake<P>>,
-    /// The position of the handshake whose turn is next, and the time of that turn.
+    /// The position of the next handshake to retry, and when that retry is due.
     turn: usize,
     turn_at: Option<Instant>,
-    /// Number of turns since a repeated handshake began.
+    /// Number of JOINs sent since the backoff was last reset.
     turns: u32,
 }
 
@@ -76,7 +78,7 @@ impl<P: Clone + Eq> Handshakes<P> {
         self.open.iter_mut().find(|handshake| handshake.addr == *addr)
     }
 
-    /// Begins a handshake, or goes on with one of a more important kind. Returns `None` if there is no room.
+    /// Starts a handshake, or returns the existing one if it has a higher priority. Returns `None` if the list is full.
     pub(in crate::membership) fn begin(
         &mut self,
         now: Instant,
@@ -107,13 +109,13 @@ impl<P: Clone + Eq> Handshakes<P> {
         self.open.retain(|handshake| handshake.addr != *addr);
     }
 
-    /// Ends the backoff of the repeated handshakes.
+    /// Resets the backoff, so that the next retry is due immediately.
     pub(in crate::membership) fn hurry(&mut self, now: Instant) {
         self.turn_at = Some(now);
         self.turns = 0;
     }
 
-    /// Whether a join of the application has no outcome yet.
+    /// Whether the application is waiting for the outcome of a join.
     #[cfg(any(feature = "broadcast", feature = "kv"))]
     pub(in crate::membership) fn is_awaited(&self) -> bool {
         self.open.iter().any(|handshake| handshake.kind == Kind::Reported)
@@ -123,7 +125,7 @@ impl<P: Clone + Eq> Handshakes<P> {
         self.turn_at
     }
 
-    /// Forgets the handshakes whose time is over. Returns the address of one whose failure is to be reported.
+    /// Removes expired handshakes. Returns the address of one whose failure must be reported to the application.
     pub(in crate::membership) fn poll_failed(&mut self, now: Instant, config: &MembershipConfig) -> Option<P> {
         while self.open.first()?.began_at + config.join_timeout <= now {
             let oldest = self.open.remove(0);
@@ -134,14 +136,14 @@ impl<P: Clone + Eq> Handshakes<P> {
         None
     }
 
-    /// Returns the address whose turn has come, and the cookie for its JOIN, or 0.
+    /// Returns the next address that is due for a JOIN, and the cookie to send, or 0.
     pub(in crate::membership) fn poll_turn(&mut self, now: Instant, config: &MembershipConfig) -> Option<(P, u64)> {
         self.turn_at.take_if(|at| *at <= now)?;
         let count = self.open.len();
         let at = (self.turn..self.turn + count).map(|at| at % count).find(|at| self.open[*at].is_repeated())?;
         self.turn = (at + 1) % count;
 
-        // At first each address is asked once per `join_retry`, however many there are.
+        // Before the backoff starts, each address is tried once per `join_retry`, however many there are.
         let waiting = self.open.iter().filter(|handshake| handshake.is_repeated()).count() as u32;
         self.turns = self.turns.saturating_add(1);
         let doublings = (self.turns / waiting).saturating_sub(BRISK).min(MAX_DOUBLINGS);
@@ -154,8 +156,9 @@ impl<P: Clone + Eq> Handshakes<P> {
         Some((handshake.addr.clone(), cookie))
     }
 
-    /// Whether to answer a cookie. Only the first one after a JOIN counts, because a slow contact sends one for each
-    /// repetition. Its next response may take as long, so no JOIN is repeated before.
+    /// Stores a cookie, and returns whether to respond to it. Only the first cookie after a JOIN is used, because a
+    /// slow contact sends one for every retry. Its next response may take just as long, so retries are postponed
+    /// accordingly.
     pub(in crate::membership) fn takes_cookie(
         &mut self,
         now: Instant,
@@ -172,7 +175,7 @@ impl<P: Clone + Eq> Handshakes<P> {
         true
     }
 
-    /// Notes a WELCOME. Returns whether the application waits for it.
+    /// Completes a handshake on WELCOME. Returns whether the application is waiting for the outcome.
     pub(in crate::membership) fn complete(&mut self, addr: &P) -> bool {
         let Some(handshake) = self.get_mut(addr) else { return false };
         handshake.asked_at = None;

@@ -1,4 +1,4 @@
-//! Sends joins. The [address book](crate::membership::address_book) decides which addresses are asked again.
+//! Sends join requests. The [address book](crate::membership::address_book) decides which addresses are retried.
 
 use super::handshakes::{Kind, MAX_HANDSHAKES};
 use crate::config::MembershipConfig;
@@ -16,29 +16,29 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(in crate::membership) struct Joining<P> {
     unknown_sender: Option<UnknownSender<P>>,
-    /// The address of the last member that was asked because this node has missed its restart.
+    /// The address of the last member that was sent a join request because this node had missed its restart.
     pub(in crate::membership) restarted: Option<P>,
     pub(in crate::membership) company: Company,
 }
 
-/// The other live members of this node, when it last asked a contact.
+/// This node's connectivity to its peers when it last sent a join request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Company {
-    /// There were none, at so many questions in a row.
+    /// The node had no live peers for this many consecutive requests.
     None {
         questions: u8,
     },
-    /// None of them was heard.
+    /// The node had live peers, but was receiving nothing from them.
     Unheard,
     Heard,
 }
 
-/// An unknown node that probes this one.
+/// An unknown node that has probed this one.
 #[derive(Debug)]
 struct UnknownSender<P> {
     sender: Identity,
     addr: P,
-    /// When the unknown sender is asked to let this node in, if it is still unknown.
+    /// When to send it a join request if it is still unknown.
     at: Instant,
 }
 
@@ -51,8 +51,8 @@ impl<P: Peer> Joining<P> {
         self.unknown_sender.as_ref().map(|sender| sender.at)
     }
 
-    /// Remembers an unknown node that probes this one. Usually the news of it is still on its way. Otherwise this node
-    /// lost its memory, or two clusters are to become one. One unknown sender at a time is enough for that.
+    /// Records an unknown node that has probed this one. Usually the gossip about it is still in flight. Otherwise this
+    /// node has lost its state or two clusters need to merge, and tracking one sender at a time is enough for both.
     pub(in crate::membership) fn notice(
         &mut self,
         now: Instant,
@@ -66,7 +66,7 @@ impl<P: Peer> Joining<P> {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Joins through a contact of the application, and reports the outcome.
+    /// Joins through a contact supplied by the application, and reports the outcome.
     pub(crate) fn join(&mut self, cx: &mut Cx<'_, P>, contact: P, source: AddressSource) -> Result<(), CommandError> {
         // A contact that is resolved during the hand-over may be the only member that can receive this node's writes.
         let is_allowed = if source == AddressSource::Join { self.accepts_commands() } else { self.is_running() };
@@ -83,7 +83,7 @@ impl<P: Peer> Membership<P> {
         Ok(())
     }
 
-    /// Sends one JOIN to an address, unless that has just been asked. The application does not hear of the outcome.
+    /// Sends a single JOIN to an address, unless one was sent recently. The outcome is not reported to the application.
     pub(crate) fn retry_join(&mut self, cx: &mut Cx<'_, P>, addr: &P) {
         if self.handshakes.get(addr).is_none_or(|handshake| !handshake.is_busy(cx.now, &cx.config.membership)) {
             self.send_single_join(cx, addr, Merge::Never);
@@ -106,7 +106,7 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, Target::to(addr), Intent::Join { cookie });
     }
 
-    /// Repeats a handshake, because this node has taken another generation.
+    /// Restarts a handshake after this node has changed its generation.
     pub(in crate::membership) fn restart_handshake(&mut self, cx: &mut Cx<'_, P>, addr: &P) {
         self.handshakes.hurry(cx.now);
         if let Some(single) = self.handshakes.get(addr).filter(|handshake| !handshake.is_repeated()) {
@@ -114,7 +114,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Whether the application has named this address, or a join there is in flight.
+    /// Whether the application supplied this address, or a join to it is in flight.
     pub(in crate::membership) fn is_contact(&self, addr: &P) -> bool {
         self.address_book.is_named(addr) || self.handshakes.get(addr).is_some()
     }
@@ -135,8 +135,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Asks an unknown sender to let this node in, unless it is known by now. It is asked only once, so a forged
-    /// address receives no more than one question at a time.
+    /// Sends a join request to the recorded unknown sender if it is still unknown. The request is not retried, so a
+    /// spoofed address receives at most one at a time.
     fn join_unknown_sender(&mut self, cx: &mut Cx<'_, P>) {
         let due = self.joining.unknown_sender.take_if(|sender| sender.at <= cx.now);
         let Some(UnknownSender { sender, addr, .. }) = due else { return };

@@ -1,4 +1,4 @@
-//! The effects of a new key on the members.
+//! Adjusts membership during a cluster key rotation, by pausing failure detection and removing revoked members.
 
 use core::time::Duration;
 
@@ -8,16 +8,18 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// A member that is silent in this time may only be waiting for the new key. This takes the place of an overlap of keys.
+/// For this long, an unresponsive member may merely be waiting for the new key. This grace period makes it unnecessary
+/// to accept the old and new keys concurrently.
 const KEY_CHANGE_TIME: Duration = Duration::from_secs(10);
 
 impl<P: Peer> Membership<P> {
-    /// Puts this node's suspicions and verdicts off, because it is being given a key or has just taken one.
+    /// Postpones suspicions and failure declarations, because this node is receiving a new key or has just installed
+    /// one.
     pub(crate) fn note_key_change(&mut self, now: Instant) {
         self.key_changes_until = now + KEY_CHANGE_TIME;
     }
 
-    /// Removes a member as by `force_leave`, unless a later generation has its name.
+    /// Removes a revoked member as `force_leave` does, unless the table has a later generation of it.
     pub(crate) fn remove_expelled(&mut self, cx: &mut Cx<'_, P>, member: Identity) {
         if let Some(index) = cx.table.find(member.id) {
             let row = cx.table.row(index);
@@ -29,7 +31,7 @@ impl<P: Peer> Membership<P> {
                 self.declare_down(cx, index, None, gossip_collections::SmallVec::new());
             }
         }
-        // The member may be unknown here.
+        // Ignore the error, because this node may not know the member.
         _ = self.force_leave(cx, member.id);
     }
 }

@@ -1,5 +1,5 @@
-//! Graceful leave: this node hands over what it alone may hold, and then says goodbye. It can also say goodbye for a
-//! member that is down.
+//! Graceful leave. The node first hands off the data that only it may have, and then gossips a leave announcement (its
+//! *goodbye*). It can also announce the departure of a member that is down.
 
 use gossip_collections::SmallVec;
 
@@ -13,37 +13,39 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
 
-/// Maximum number of members that get a forced goodbye directly from this node.
+/// Maximum number of members that are notified directly of a forced leave.
 const TOLD_DIRECTLY: usize = 64;
-/// Number of members that get this node's own goodbye at a time. Most of them may be dead, or about to leave too.
+/// Number of members to which each attempt sends this node's leave announcement. It is high because most of them may be
+/// down or leaving too.
 const GOODBYE_FANOUT: usize = 16;
 
-/// Whether this node takes part.
+/// This node's progress from running to having left the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Phase {
     Running,
-    /// This node is about to leave, but still acts like any other member. That ends when others have its writes and
-    /// messages, or at `until`. A member is pinged at `next`, which shows it what it lacks.
+    /// This node is about to leave, but acts as a normal member until others have its writes and messages, or until the
+    /// deadline `until`. At `next` it pings a member, so that the member can discover what it is missing.
     HandingOver {
         until: Instant,
         next: Instant,
     },
-    /// The goodbye spreads, until `until` at most. This node answers members that ask about it until `asked` at least.
+    /// The leave announcement is being gossiped, at the latest until `until`. This node keeps responding to pings at
+    /// least until `asked`.
     Leaving {
         until: Instant,
         asked: Instant,
-        /// `None` once a member has acknowledged the goodbye.
+        /// `None` once a member has acknowledged the announcement.
         goodbye: Option<Goodbye>,
     },
-    /// Another node keeps this node's id. This node sends nothing of its own any more, but answers until `until`.
+    /// This node has lost an id conflict. It initiates no more traffic, but keeps responding until `until`.
     Yielding {
         until: Instant,
     },
     Left,
 }
 
-/// A goodbye that no member has acknowledged yet. Gossip alone may be lost in a full queue, or may still wait in the
-/// transport when that closes. So the goodbye also goes with a ping, whose ack shows that a member has read it.
+/// A leave announcement that has not been acknowledged yet. Gossip can be dropped from a full queue, or still be
+/// buffered when the transport closes, so the announcement is also sent with a ping whose ack confirms delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) struct Goodbye {
     ping_number: u32,
@@ -51,12 +53,12 @@ pub(in crate::membership) struct Goodbye {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Whether this node acts as a member: it probes, answers, and lets others in.
+    /// Whether this node acts as a full member, which probes, responds and accepts joins.
     pub(in crate::membership) fn is_running(&self) -> bool {
         matches!(self.phase, Phase::Running | Phase::HandingOver { .. })
     }
 
-    /// Whether the application may still give commands.
+    /// Whether the node still accepts commands from the application.
     pub(crate) fn accepts_commands(&self) -> bool {
         self.phase == Phase::Running
     }
@@ -69,7 +71,8 @@ impl<P: Peer> Membership<P> {
         self.phase == Phase::Left
     }
 
-    /// Answers a ping with the goodbye if this node is leaving. Any other answer would say that it stays.
+    /// If this node is leaving, responds to a ping with the leave announcement, because an ack would imply that it is
+    /// staying.
     pub(in crate::membership) fn answer_ping_if_leaving(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let Phase::Leaving { asked, .. } = &mut self.phase else { return false };
         if from.is_known() {
@@ -79,26 +82,26 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Handles the ack of a goodbye. Returns whether `number` is that of its ping.
+    /// Handles the ack of a leave announcement. Returns whether `number` matches its ping.
     pub(in crate::membership) fn goodbye_answered(&mut self, number: u32) -> bool {
         let Phase::Leaving { goodbye, .. } = &mut self.phase else { return false };
         goodbye.take_if(|goodbye| goodbye.ping_number == number).is_some()
     }
 
-    /// Whether this node gave up its id to another one.
+    /// Whether this node is stopping because it lost an id conflict.
     pub(in crate::membership) fn has_yielded(&self) -> bool {
         matches!(self.phase, Phase::Yielding { .. })
     }
 
-    /// Begins to leave. [`Event::Left`] follows when the goodbye has spread and a member has acknowledged it, or after
-    /// `membership.leave_timeout`.
+    /// Starts a graceful leave. [`Event::Left`] is emitted once the announcement has been gossiped and acknowledged, or
+    /// after `membership.leave_timeout`.
     pub(crate) fn leave(&mut self, cx: &Cx<'_, P>) {
-        // Half of the time is for the hand-over, half for the goodbye.
+        // Half of the timeout is for the handoff, and half for the announcement.
         let until = cx.now + cx.config.membership.leave_timeout / 2;
         self.phase = Phase::HandingOver { until, next: cx.now };
     }
 
-    /// Says goodbye before the time of the hand-over is over.
+    /// Ends the handoff early, and starts announcing the departure.
     pub(crate) fn end_hand_over(&mut self, cx: &mut Cx<'_, P>) {
         if let Phase::HandingOver { until, .. } = &mut self.phase {
             *until = cx.now;
@@ -106,8 +109,9 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Says goodbye for a member that is down, under the incarnation in which it failed, so that it can return under a
-    /// higher one. A goodbye may be repeated for members that missed it, because table digests leave out the dead.
+    /// Announces that a member that is down has left. The record keeps the incarnation in which it failed, so that it
+    /// can return with a higher one. The call can be repeated for members that missed it, because anti-entropy covers
+    /// only live members.
     pub(crate) fn force_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
         if !self.accepts_commands() {
             return Err(CommandError::Leaving);
@@ -125,14 +129,14 @@ impl<P: Peer> Membership<P> {
             self.force_former_to_leave(cx, id)?;
             Intent::FormerLeft(id)
         };
-        // Gossip may miss a member, and no repair follows.
+        // Also notify members directly, because gossip may miss some and anti-entropy will not repair that.
         for other in cx.table.sample(cx.rng, TOLD_DIRECTLY, |_| true) {
             self.intents.push(cx.stats, Target::member(cx.table, other), goodbye.clone());
         }
         Ok(())
     }
 
-    /// Takes the next step of leaving.
+    /// Advances the leave state machine.
     #[cfg_attr(feature = "fast", inline)]
     pub(in crate::membership) fn go_on_leaving(&mut self, cx: &mut Cx<'_, P>) {
         if let Phase::HandingOver { until, next } = self.phase {
@@ -160,7 +164,7 @@ impl<P: Peer> Membership<P> {
             } else if goodbye.is_some() {
                 self.send_goodbye_if_due(cx);
             } else if asked <= cx.now && !self.intents.is_empty() {
-                // The last packets are about to leave. Look again a little later, not at this moment.
+                // The last packets are about to be sent. Check again shortly instead of busy-looping.
                 self.phase = Phase::Leaving { until, asked: cx.now + cx.config.membership.gossip_interval, goodbye };
             }
         }

@@ -1,4 +1,4 @@
-//! This node's own membership: how it joins, keeps its id, and leaves.
+//! This node's own participation in the cluster: joining, resolving id conflicts, and leaving.
 
 pub(super) mod assume;
 pub(super) mod cluster;

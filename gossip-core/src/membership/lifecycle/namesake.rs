@@ -1,12 +1,13 @@
-//! Two live nodes that claim one id. The node with the higher generation keeps it, or the one at the lower address if
-//! their generations are equal. The other stops without a goodbye, but only once it has heard the winner itself. A
-//! restart at another address, whose former generation is dead, and a forged record look the same from afar.
+//! Resolves id conflicts, in which two live nodes (*namesakes*) use the same id.
 //!
-//! ```text
-//! the loser     receives a record of its id with another address, pings that address, and yields if answered
-//! the winner    is pinged by the loser, pings back, and if answered outranks all that was said about its id
-//! an observer   is pinged by a node that its table holds elsewhere, pings back, and if answered sends the other record
-//! ```
+//! The node with the higher generation keeps the id, and the lower address breaks a tie. The loser stops without
+//! announcing a departure, but only after it has heard from the winner directly. A record alone is not enough, because
+//! it may be forged or describe a dead generation at a previous address.
+//!
+//! - The loser receives a record with its id and another address. It pings that address, and stops if it gets an ack.
+//! - The winner is pinged by the loser and pings back. If it gets an ack, it supersedes all other records for its id.
+//! - A third member is pinged by a node that its table has at another address, and pings back. If it gets an ack, it
+//!   sends that node the conflicting record.
 
 use gossip_collections::{SmallVec, VecDeque};
 
@@ -21,14 +22,14 @@ use crate::time::{Instant, earliest};
 use crate::wire;
 use crate::wire::membership::{Record, Section};
 
-/// Number of pings sent to an address that a record names.
+/// Number of pings sent to the address in a conflicting record.
 const TRIES: u8 = 5;
-/// Time in seconds in which an id is reported only once, even if its two nodes never reach each other.
+/// A conflict is reported at most once in this many seconds, even if the two nodes never reach each other.
 const MEMORY_S: u64 = 60;
-/// Maximum number of reported ids remembered.
+/// Maximum number of recently reported ids that are tracked.
 const MAX_TOLD: usize = 32;
 
-/// A ping that finds out whether a node at an address claims an id.
+/// A probe that checks whether the node at an address is using an id.
 #[derive(Debug)]
 struct Question<P> {
     id: NodeId,
@@ -36,22 +37,22 @@ struct Question<P> {
     number: u32,
     until: Instant,
     tries: u8,
-    /// Whether the other node said itself that it is at another address.
+    /// Whether the probe was triggered by a join request in which the other node itself stated a different address.
     stated: bool,
-    /// Highest incarnation of this node that was received from elsewhere and is not refuted yet.
+    /// The highest incarnation of this node's id that was received from elsewhere and has not been refuted yet.
     heard: Option<u64>,
 }
 
-/// Open questions about other nodes with this node's id, or with another member's.
+/// The pending conflict probes: one for this node's id, and one for another member's.
 #[derive(Debug)]
 pub(in crate::membership) struct Namesakes<P> {
     own: Option<Question<P>>,
     other: Option<Question<P>>,
-    /// When this node last asked about its own id.
+    /// When this node last probed for a conflict with its own id.
     asked: Option<Instant>,
-    /// When a node may be asked again whose id was reported.
+    /// When a node whose conflict has already been reported may be probed again.
     repeat_at: Instant,
-    /// The node that the last record of this node's id with another address named.
+    /// The node described by the most recent record that had this node's id but another address.
     rival: Option<Claimant<P>>,
     /// The reported ids, and when each was reported.
     told: VecDeque<(NodeId, Instant)>,
@@ -66,7 +67,7 @@ impl<P: Peer> Namesakes<P> {
         earliest([&self.own, &self.other].map(|question| question.as_ref().map(|question| question.until)))
     }
 
-    /// Takes the question that this packet answers.
+    /// Removes and returns the probe that this ack belongs to.
     fn answered(&mut self, from: &Source<'_, P>, number: u32) -> Option<Question<P>> {
         let fits = |question: &mut Question<P>| {
             question.number == number && question.addr == *from.addr && question.id == from.sender.id
@@ -85,7 +86,7 @@ impl<P: Peer> Namesakes<P> {
         self.told.iter().any(|(told, _)| *told == id)
     }
 
-    /// Returns whether to report this id now. If so, it counts as reported.
+    /// Returns whether to report a conflict for this id now, and if so marks it as reported.
     fn is_news(&mut self, now: Instant, id: NodeId) -> bool {
         if self.was_told(now, id) {
             return false;
@@ -99,8 +100,8 @@ impl<P: Peer> Namesakes<P> {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Handles a record of this node that may come from another node with its id. Returns whether the answer from there
-    /// has to be awaited before the record is refuted.
+    /// Handles a record with this node's id that may come from a namesake. Returns true if the refutation must wait for
+    /// the result of a probe.
     pub(in crate::membership) fn meets_namesake(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
         let mine = cx.table.row(ME);
         let later = (record.member.generation, record.incarnation) >= (cx.me.generation, mine.incarnation);
@@ -115,7 +116,8 @@ impl<P: Peer> Membership<P> {
             }
             return same;
         }
-        // The first such record is refuted at once. While records go back and forth, each one waits for an answer.
+        // Refute the first such record immediately. If the two nodes keep overriding each other, wait for a probe each
+        // time.
         let first = self.namesakes.asked.is_none_or(|at| cx.now.since(at).as_secs() >= MEMORY_S);
         let waits = same && !(first && record.incarnation > mine.incarnation);
         self.namesakes.asked = Some(cx.now);
@@ -126,8 +128,8 @@ impl<P: Peer> Membership<P> {
         waits
     }
 
-    /// Handles a ping from a node that claims this node's id, or an id that the table holds at another address. Returns
-    /// whether it was answered by a ping: then no acknowledgement is sent, because the address is not proved.
+    /// Handles a ping whose sender uses this node's id, or an id that the table has at another address. Returns true if
+    /// it responded with a ping, in which case no ack is sent because the address is unverified.
     #[cfg_attr(feature = "fast", inline)]
     pub(in crate::membership) fn pinged_by_namesake(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let Some(index) = from.row.filter(|_| self.is_running()) else { return false };
@@ -139,11 +141,12 @@ impl<P: Peer> Membership<P> {
         self.ping_namesake(cx, from, index)
     }
 
-    /// Answers such a ping with a ping, unless the question is open or settled. Returns whether it did.
+    /// Pings a possible namesake back, unless a probe is pending or the conflict has been reported. Returns whether it
+    /// did.
     #[cold]
     fn ping_namesake(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex) -> bool {
         let asked = if index == ME { &self.namesakes.own } else { &self.namesakes.other };
-        // An older generation that still pings may have lost the record that it was sent.
+        // An older generation that keeps pinging may not have received the newer record.
         let is_older = from.sender.generation < cx.table.row(index).member.generation;
         let repeats = index != ME && is_older && cx.now >= self.namesakes.repeat_at;
         if asked.is_some() || self.namesakes.was_told(cx.now, from.sender.id) && !repeats {
@@ -156,7 +159,7 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Handles a JOIN under an id that the table holds live at another address, by a ping to that address.
+    /// Handles a JOIN whose id is live at another address in the table, by pinging that address.
     pub(in crate::membership) fn check_duplicate_id(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -173,7 +176,7 @@ impl<P: Peer> Membership<P> {
         self.namesakes.other = Some(Question { stated: true, ..question });
     }
 
-    /// Handles a packet that bears this node's own identity. Returns whether another node sent it.
+    /// Handles a packet whose sender has this node's identity. Returns whether it came from another node.
     pub(crate) fn handle_own_identity_packet<'a>(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -211,7 +214,7 @@ impl<P: Peer> Membership<P> {
         heard
     }
 
-    /// Handles an answer to a question. Returns whether it was one.
+    /// Handles an ack if it belongs to a conflict probe. Returns whether it did.
     pub(in crate::membership) fn namesake_answered(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -233,11 +236,13 @@ impl<P: Peer> Membership<P> {
             if !wins {
                 return true;
             }
-            // The other node will then ping the winner itself. Its answer has proved its address.
+            // The ack has verified the loser's address. Send it the winner's record, so that it pings the winner
+            // itself.
             let to = Target::to(from.addr.clone());
             self.intents.push(cx.stats, to, Intent::Records(SmallVec::from_slice(&[index])));
         } else if !wins {
-            // Any member can answer under this node's id. Only a signed record shows that the other has its key pair.
+            // Any member could respond with this node's id. Only a signed record proves that the other node has the key
+            // pair.
             if self.signing.is_on() && self.namesakes.rival.as_ref() != Some(&theirs) {
                 return true;
             }
@@ -246,7 +251,7 @@ impl<P: Peer> Membership<P> {
             let mine = cx.table.row(ME).incarnation;
             self.refute(cx, question.heard.map_or(mine, |heard| heard.max(mine)));
         }
-        // A node that stops always says why, even if it has reported its id a moment ago.
+        // A node that stops always reports the reason, even if it has just reported the same conflict.
         if self.namesakes.is_news(cx.now, question.id) && known || !wins {
             let (winner, loser) = if wins { (held, theirs) } else { (theirs, held) };
             cx.events.push(Event::Namesake { id: question.id, winner, loser });
@@ -254,7 +259,8 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Asks again, or gives up. Then nobody is at the other address, and the record of this node is refuted.
+    /// Retries the conflict probes that have timed out. After the last attempt, the other address is assumed to be
+    /// unused and the conflicting record is refuted.
     pub(in crate::membership) fn ask_namesakes(&mut self, cx: &mut Cx<'_, P>) {
         let now = cx.now;
         let due = |question: &mut Question<P>| question.until <= now;
@@ -282,7 +288,8 @@ impl<P: Peer> Membership<P> {
         self.namesakes.own.as_ref().is_some_and(|question| question.number == number)
     }
 
-    /// Stops without a goodbye, which would count for the winner. Pings are still answered for a while.
+    /// Stops without a leave announcement, which would apply to the winner too. Pings are still answered for a short
+    /// time.
     fn yields(&mut self, cx: &Cx<'_, P>) {
         self.phase = Phase::Yielding { until: cx.now + cx.config.membership.probe_timeout * 2 };
         self.updates.remove(ME);

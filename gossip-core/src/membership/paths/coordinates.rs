@@ -1,5 +1,7 @@
-//! Network coordinates: positions in a space whose distances are round trips. The method is Vivaldi (Dabek et al.,
-//! SIGCOMM 2004) in three dimensions with a height (§5.4). Integers give the same results on all machines.
+//! Network coordinates, which place members in a space where distance predicts round-trip time.
+//!
+//! The algorithm is Vivaldi (Dabek et al., SIGCOMM 2004) with three dimensions and a height (§5.4). It uses fixed-point
+//! arithmetic, so that results are identical on all machines.
 
 use core::num::NonZeroU8;
 use core::time::Duration;
@@ -13,34 +15,35 @@ use crate::wire::membership::{Coordinate, Ping};
 const AXIS: i64 = 16_000;
 /// Nanoseconds per unit of the square of [`Coordinate::height`].
 const HEIGHT: u64 = 8_000;
-/// The value 1 of errors and weights, in fixed point.
+/// The fixed-point representation of 1.0 for errors and weights.
 const ONE: i64 = 1 << 16;
-/// The value 1 of an error in a packet, in fixed point.
+/// The wire representation of an error of 1.0.
 const ERROR: i64 = 255;
-/// Largest error in a packet at which others may rely on the coordinate: a quarter of the round trip.
+/// The highest wire error at which a coordinate is considered reliable. It corresponds to 25 % of the round-trip time.
 const CERTAIN: u8 = 64;
-/// A sample moves the coordinate by at most its deviation divided by this: the inverse of Vivaldi's c_c (§2.5). The
-/// step is larger than there, because the round trips are smoothed already.
+/// A sample moves the coordinate by at most its deviation divided by this value, the inverse of Vivaldi's c_c (§2.5).
+/// The step is larger than in the paper, because the round-trip times are already smoothed.
 const MOVE: i64 = 2;
-/// The same for the error: the inverse of c_e.
+/// The corresponding divisor for the error estimate, which is the inverse of c_e.
 const LEARN: i64 = 4;
-/// Largest deviation of a sample, in nanoseconds. A sample moves the coordinate by half of this at most.
+/// A sample's deviation is clamped to this many nanoseconds, so it moves the coordinate by at most half as much.
 const MAX_OFF: i64 = 50_000_000;
-/// One answer in this many to promised pings carries the coordinate. With the random pings, that is one answer in four.
+/// One in this many acks to heartbeat pings carries the coordinate. Including random pings, one ack in four does.
 const TELL_EVERY: u32 = 16;
-/// A node that has taken fewer samples than this sends its coordinate with each answer.
+/// A node with fewer samples than this includes its coordinate in every ack.
 const BEGINNER: u8 = 64;
-/// Range of round trips, in nanoseconds. Samples are clamped to it.
+/// The range to which round-trip samples are clamped, in nanoseconds.
 const RTT: (i64, i64) = (1_000, 2_000_000_000);
-/// Height of a new node.
+/// The initial height in nanoseconds.
 const FIRST_HEIGHT: i64 = 1_000_000;
-/// Minimum height. A height of zero could not grow.
+/// The minimum height, which is nonzero because a height of zero could never grow.
 const MIN_HEIGHT: i64 = HEIGHT as i64;
 const MAX_HEIGHT: i64 = 255 * 255 * HEIGHT as i64;
-/// One part in this many of the position is given up at each sample, so that all members together do not drift away.
+/// Each sample pulls the position towards the origin by one part in this many, which keeps the whole system from
+/// drifting.
 const GRAVITY: i64 = 4096;
 
-/// A member's coordinate as it is sent. It takes eight bytes, even in an `Option`.
+/// A member's coordinate at wire precision. It occupies eight bytes, even inside an `Option`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PackedCoordinate {
     position: [i16; 3],
@@ -69,25 +72,25 @@ impl PackedCoordinate {
         self.error.get() <= CERTAIN
     }
 
-    /// Estimates the round trip between two coordinates.
+    /// Estimates the round-trip time between two coordinates.
     pub(in crate::membership) fn round_trip(self, other: Self) -> Duration {
         let nanos = length(between(self.nanos(), other.nanos())) + self.height() + other.height();
         Duration::from_nanos(nanos.unsigned_abs())
     }
 }
 
-/// This node's own coordinate, more precise than it is sent.
+/// This node's own coordinate, at higher precision than on the wire.
 #[derive(Debug)]
 pub(in crate::membership) struct Coordinates {
     /// Position in nanoseconds.
     at: [i64; 3],
     height: i64,
     error: i64,
-    /// Number of samples taken, up to 255.
+    /// Number of samples so far, saturating at 255.
     moves: u8,
-    /// Member whose round trip was measured last. Its next coordinate is a sample.
+    /// The member whose round-trip time was measured last. The next coordinate received from it completes a sample.
     measured: Option<MemberIndex>,
-    /// The coordinate as it is sent.
+    /// The coordinate at wire precision.
     packed: PackedCoordinate,
 }
 
@@ -97,26 +100,26 @@ impl Coordinates {
         Self { at, height, error, moves: 0, measured: None, packed: pack(at, height, error) }
     }
 
-    /// Whether the answer to this ping carries the coordinate. A random ping always gets it, because its sender may not
-    /// ping again soon.
+    /// Whether the ack to this ping should carry the coordinate. Random pings always get it, because their sender may
+    /// not ping again soon.
     pub(in crate::membership) fn is_due_in_ack(&self, ping: Ping) -> bool {
         ping.promise == 0 || ping.probe.number % TELL_EVERY == 0 || self.moves < BEGINNER
     }
 
-    /// Notes that the round trip to this member was just measured.
+    /// Records that the round-trip time to this member has just been measured.
     pub(in crate::membership) fn mark_rtt_measured(&mut self, index: MemberIndex) {
         self.measured = Some(index);
     }
 
-    /// Moves this node to where its round trip to another member suggests, and further if the other one is surer of its
-    /// coordinate (§2.4). `way` gives the direction if both are at the same place.
+    /// Updates this node's coordinate with a round-trip sample, giving it more weight if the peer's error is lower
+    /// (§2.4). `way` seeds the direction if both nodes have the same position.
     fn sample(&mut self, other: PackedCoordinate, rtt: Duration, way: u32) {
         let rtt = i64::try_from(rtt.as_nanos()).unwrap_or(RTT.1).clamp(RTT.0, RTT.1);
         let mut apart = between(self.at, other.nanos());
         let mut distance = length(apart);
         let off = rtt - (distance + self.height + other.height());
         let wrong = (off.abs() * ONE / rtt).min(ONE);
-        // A member whose coordinate contradicts the measurement is less sure of it than it says.
+        // If the peer's coordinate contradicts the measurement, assume a higher error than it reports.
         let theirs = (i64::from(other.error.get()) * ONE / ERROR).max(wrong / 2);
         self.moves = self.moves.saturating_add(1);
         let weight = self.error * ONE / (self.error + theirs);
@@ -136,7 +139,7 @@ impl Coordinates {
         self.packed = pack(self.at, self.height, self.error);
     }
 
-    /// Notes a member's coordinate. This node moves only if it came with the answer to its own ping.
+    /// Stores a member's coordinate. This node's own is updated only if it arrived with the ack to one of its pings.
     pub(in crate::membership) fn learn<P: Peer>(
         &mut self,
         table: &mut Table<P>,
@@ -163,7 +166,7 @@ impl Coordinates {
 
 fn pack(at: [i64; 3], height: i64, error: i64) -> PackedCoordinate {
     PackedCoordinate {
-        // `at` is kept within the range of the result.
+        // `at` is clamped elsewhere, so the cast cannot overflow.
         position: at.map(|axis| ((axis + AXIS / 2).div_euclid(AXIS)).min(i64::from(i16::MAX)) as i16),
         height: ((height as u64 * 4 / HEIGHT).isqrt().div_ceil(2)).min(255) as u8,
         error: NonZeroU8::new((error * ERROR / ONE).min(ERROR) as u8).unwrap_or(NonZeroU8::MIN),
@@ -174,7 +177,7 @@ fn between(a: [i64; 3], b: [i64; 3]) -> [i64; 3] {
     [a[0] - b[0], a[1] - b[1], a[2] - b[2]]
 }
 
-/// Length of a vector between two coordinates. They are bounded, so its square does not overflow.
+/// Returns the Euclidean length of a vector. Coordinates are bounded, so the squares cannot overflow.
 fn length(vector: [i64; 3]) -> i64 {
     vector.iter().map(|axis| axis.unsigned_abs().pow(2)).sum::<u64>().isqrt() as i64
 }

@@ -1,4 +1,4 @@
-//! Replaces `coordinates` if that feature is off: no member has a network coordinate.
+//! A stub for builds without the `coordinates` feature, in which no member has a network coordinate.
 
 use core::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::membership::table::Table;
 use crate::membership::table::row::MemberIndex;
 use crate::wire::membership::{Coordinate, Ping};
 
-/// A coordinate that never exists.
+/// An uninhabited type, because no coordinates exist in this build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PackedCoordinate {}
 
@@ -36,7 +36,7 @@ impl Coordinates {
 
     pub(in crate::membership) fn learn<P>(&mut self, _: &mut Table<P>, _: MemberIndex, _: Coordinate) {}
 
-    /// Returns the coordinate of a new node, which is never sent.
+    /// Returns a placeholder, which is never sent.
     pub(in crate::membership) fn coordinate(&self) -> Coordinate {
         Coordinate { position: [0; 3], height: 0, error: u8::MAX }
     }

@@ -1,5 +1,5 @@
-//! Members that can be reached over the stream lane. Each packet says whether its sender takes frames, and the
-//! transport reports addresses that it could not reach.
+//! Tracks which members are reachable over the stream lane. Every packet states whether its sender accepts frames, and
+//! the transport reports the addresses to which it could not connect.
 
 use crate::lane::Lane;
 use crate::membership::Membership;
@@ -11,7 +11,8 @@ use crate::protocol::Cx;
 use crate::time::Instant;
 
 impl<P: Peer> Membership<P> {
-    /// Notes whether a member takes frames, as a packet says. The packet counts only from the member's own address.
+    /// Records whether a member accepts frames. The packet's flag is trusted only if it comes from the member's own
+    /// address.
     pub(crate) fn record_stream_support(&self, cx: &mut Cx<'_, P>, index: MemberIndex, from: &P, takes: bool) {
         let known = cx.table.row(index).frames;
         let news = if takes { matches!(known, Frames::Unheard | Frames::No) } else { known != Frames::No };
@@ -32,7 +33,7 @@ impl<P: Peer> Membership<P> {
 }
 
 impl<P: Peer> Table<P> {
-    /// Whether large packets can go to this member as frames.
+    /// Whether large packets can be sent to this member as frames.
     pub(crate) fn takes_frames(&self, index: MemberIndex, now: Instant) -> bool {
         self.row(index).frames == Frames::Yes && self.stream(index).is_none_or(|stream| !stream.is_refused(now))
     }
@@ -45,7 +46,7 @@ impl<P: Peer> Table<P> {
         &mut self.notes_mut(index).trouble_mut().stream
     }
 
-    /// The lane to prefer for a packet to this member that was made for `lane`.
+    /// Returns the lane to use for a packet to this member that was built for `lane`.
     pub(crate) fn preferred_lane(&self, index: MemberIndex, now: Instant, lane: Lane) -> Lane {
         let is_doubted = || self.stream(index).is_some_and(|stream| stream.is_doubted(now));
         if lane == Lane::Stream && is_doubted() { Lane::Datagram } else { lane }

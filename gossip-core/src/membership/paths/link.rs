@@ -1,4 +1,4 @@
-//! The rates to and from members. The protocols that move bytes measure them.
+//! Stores the throughput to and from each member, as measured by the protocols that transfer data.
 
 use crate::membership::table::Table;
 use crate::membership::table::row::MemberIndex;
@@ -8,7 +8,7 @@ use crate::path::link::Rates;
 use crate::peer::Peer;
 
 impl<P: Peer> Table<P> {
-    /// The link to a member, or to a node that is not in the table.
+    /// Returns the link estimates for a member, or the defaults for a node that is not in the table.
     pub(crate) fn link_to(&self, index: Option<MemberIndex>) -> Link {
         let round_trip = index.map_or(self.paths.typical.round_trip(), |index| self.path(index));
         let trouble = index.and_then(|index| self.notes(index).trouble());

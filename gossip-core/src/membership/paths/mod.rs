@@ -1,4 +1,5 @@
-//! Connects [`crate::path`] to the member table. Membership measures the paths, and all protocols ask the table for them.
+//! Stores the network path estimates of [`crate::path`] in the member table. Membership takes the measurements, and all
+//! protocols read them from the table.
 
 #[cfg_attr(not(feature = "coordinates"), path = "coordinates_off.rs")]
 pub(super) mod coordinates;
@@ -18,7 +19,8 @@ use crate::peer::Peer;
 use crate::time::Instant;
 
 impl<P: Peer> Table<P> {
-    /// Takes in the round trip of an answer from this member. Returns whether it ends a lag of this node.
+    /// Records a round-trip sample for this member. Returns true if it shows that this node has recovered from a
+    /// receive lag.
     pub(super) fn record_rtt(&mut self, now: Instant, index: MemberIndex, rtt: Duration) -> bool {
         let answer = self.paths.own_delay.lag.answered(now, rtt);
         if let Answer::Recovered(longest) = answer {
@@ -30,7 +32,8 @@ impl<P: Peer> Table<P> {
         matches!(answer, Answer::Recovered(_))
     }
 
-    /// Drops the estimates that a lag made too long for answers within `rtt`. It scans all members, once for each lag.
+    /// Discards the estimates that a receive lag has inflated, now that responses arrive within `rtt`. This scans all
+    /// members, once per lag.
     fn forget_lag(&mut self, rtt: Duration) {
         self.paths.typical.reset(rtt);
         for index in (0..self.peak() as u32).map(MemberIndex) {
@@ -47,12 +50,13 @@ impl<P: Peer> Table<P> {
         self.notes_mut(index).rtt = own;
     }
 
-    /// How much the round trips to one member differ: the jitter of a typical path.
+    /// Returns the round-trip jitter of a typical path.
     pub(crate) fn variation(&self) -> Duration {
         self.paths.typical.jitter()
     }
 
-    /// Best estimate of the path to a member: its own round trips, a certain coordinate, or else the typical path.
+    /// Returns the best estimate for the path to a member: from measurements, from reliable coordinates, or else that
+    /// of a typical path.
     fn path(&self, index: MemberIndex) -> RoundTrip {
         self.path_like(index, self.paths.typical.round_trip())
     }
@@ -68,24 +72,25 @@ impl<P: Peer> Table<P> {
         })
     }
 
-    /// Smoothed round trip to a member, or the best estimate. Never zero.
+    /// Returns the smoothed or estimated round-trip time to a member, which is never zero.
     #[allow(dead_code, reason = "not every protocol is built in")]
     pub(crate) fn round_trip(&self, index: MemberIndex) -> Duration {
         self.path(index).smoothed().unwrap_or(Duration::from_micros(1))
     }
 
-    /// How long to wait for an answer of a member before it is late (RFC 6298's timeout). Repeated waits must back off.
+    /// Returns the retransmission timeout for a member (RFC 6298). Callers must back off if they retry.
     pub(crate) fn response_timeout(&self, index: MemberIndex) -> Duration {
         self.path(index).timeout()
     }
 
-    /// How long to wait for a member that reads its packets late. Zero for any other.
+    /// Returns how long to wait for a member that is slow to read its packets, or zero for any other member.
     pub(crate) fn ack_delay(&self, index: MemberIndex, now: Instant) -> Duration {
         self.notes(index).trouble().map_or(Duration::ZERO, |trouble| trouble.ack_delay.timeout(now))
     }
 
-    /// Like [`Self::response_timeout`], for a member that others report down. If it was hardly measured, the paths to
-    /// the faster members count: a wrong guess is corrected soon, and a long wait would delay true updates.
+    /// Like [`Self::response_timeout`], but for a member that has been reported down. Without enough samples, it
+    /// assumes the latency of the faster members, because a false positive is corrected quickly whereas a long timeout
+    /// would delay every true report.
     pub(super) fn timeout_for_accused(&self, index: MemberIndex) -> Duration {
         self.path_like(index, self.paths.typical.prompt_round_trip()).timeout()
     }

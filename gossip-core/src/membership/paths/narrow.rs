@@ -1,4 +1,4 @@
-//! The pings that probe the packet size of a path. [`crate::path::size`] has the rules.
+//! Sends the pings for path MTU discovery. The algorithm is in [`crate::path::size`].
 
 use crate::event::Event;
 use crate::membership::table::row::MemberIndex;
@@ -9,14 +9,14 @@ use crate::protocol::{Cx, Target};
 use crate::wire::{Writer, tag};
 
 impl<P: Peer> Membership<P> {
-    /// Notes that a datagram of this length did not fit the path to a peer.
+    /// Records that a datagram of `len` bytes exceeded the path MTU to a peer.
     pub(crate) fn too_large(&self, cx: &mut Cx<'_, P>, peer: &P, len: usize) {
         if len > SHORT && cx.table.paths.sizes.mark_narrow(cx.now, peer) {
             cx.events.push(Event::NarrowPath { peer: peer.clone() });
         }
     }
 
-    /// Probes the path to a member that does not acknowledge long packets.
+    /// Probes the path MTU to a member that does not acknowledge large packets.
     pub(in crate::membership) fn probe_path(&mut self, cx: &mut Cx<'_, P>) {
         let doubted = cx.table.doubted_path.take().and_then(|row| cx.table.get(row));
         if let Some(to) = doubted.filter(|row| row.status.is_live()).map(|row| row.addr.clone()) {
@@ -28,7 +28,7 @@ impl<P: Peer> Membership<P> {
         let Some(peer) = self.size_prober.due(cx.now) else { return };
         let wait =
             cx.table.find_addr(peer).map(|row| cx.table.response_timeout(row).max(cx.config.membership.probe_timeout));
-        // Three probes suffice where nothing else is lost (RFC 8899, section 5.1.2: MAX_PROBES).
+        // Three probes suffice on a path with no other loss (RFC 8899, section 5.1.2: MAX_PROBES).
         let enough = cx.table.loss.significant_streak() - 1;
         match self.size_prober.step(enough, wait.map(|wait| cx.now + wait)) {
             Step::Ping { to, long, short } => {
@@ -42,7 +42,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Pads a ping to the full length.
+    /// Pads a ping to the maximum datagram size.
     pub(in crate::membership) fn write_padding(packet: &mut Writer<'_>) {
         // The tag and the length take three bytes.
         let room = packet.room().saturating_sub(3);
@@ -51,7 +51,7 @@ impl<P: Peer> Membership<P> {
 }
 
 impl<P: Peer> crate::membership::Table<P> {
-    /// Notes that a long packet to this member stays unacknowledged.
+    /// Requests a path MTU probe, because a large packet to this member has not been acknowledged.
     #[cfg_attr(
         not(any(feature = "broadcast", feature = "direct")),
         allow(dead_code, reason = "membership sends none that is acknowledged")

@@ -1,4 +1,4 @@
-//! The part of membership that relays read and call.
+//! Membership's support for relays and NAT traversal, including the fallback to joining over the stream lane.
 
 use crate::identity::NodeId;
 use crate::lane::Lane;
@@ -12,7 +12,7 @@ use crate::relay::Advert;
 use crate::time::Instant;
 use crate::wire::membership::{Claim, Record};
 
-/// Number of unanswered questions to contacts after which they are also asked over the stream lane.
+/// Number of unanswered join requests after which contacts are also tried over the stream lane.
 const DATAGRAM_JOINS: u8 = 2;
 
 impl<P: Peer> Table<P> {
@@ -21,7 +21,7 @@ impl<P: Peer> Table<P> {
         self.get(index).filter(|row| row.status.is_live())
     }
 
-    /// Returns the member at a place of [`Self::live`].
+    /// Returns the member at this position in [`Self::live`].
     pub(crate) fn live_at(&self, place: usize) -> MemberIndex {
         MemberIndex(self.live()[place])
     }
@@ -31,25 +31,26 @@ impl<P: Peer> Table<P> {
         self.find_short(short, &self.row(ME).addr).filter(|index| self.row(*index).status.is_live())
     }
 
-    /// Returns the version of the profile that is held here, and its hints. The version is 0 if there is none.
+    /// Returns the version and hints of the locally stored profile. The version is 0 if there is none.
     pub(crate) fn hints(&self, index: MemberIndex) -> (u64, &[u8]) {
         self.notes(index).profile().map_or((0, &[]), |profile| (profile.version, &profile.hints))
     }
 
-    /// Like [`Self::takes_frames`], but also true for a member that was not heard yet.
+    /// Like [`Self::takes_frames`], but also true if no packet has been received from the member yet.
     pub(crate) fn may_take_frames(&self, index: MemberIndex, now: Instant) -> bool {
         self.row(index).frames == Frames::Unheard || self.takes_frames(index, now)
     }
 }
 
 impl<P: Peer> Membership<P> {
-    /// Ends the check of a member that has just answered by another path.
+    /// Closes the check of a member that has just responded over another path.
     pub(crate) fn reached(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         self.responders.insert(cx.now, index);
         self.confirm_alive(cx, index, Evidence::Fresh);
     }
 
-    /// Whether a join is for any generation at an address. A sealed packet for a former one cannot be opened.
+    /// Whether a join request should be encrypted for any generation at the address, because a restarted member cannot
+    /// decrypt packets for its previous one.
     pub(crate) fn joins_any_generation(&self, table: &Table<P>, contact: &P) -> bool {
         table.paths.connectivity.lacks_datagrams()
             || self.joining.company == Company::Unheard
@@ -60,7 +61,7 @@ impl<P: Peer> Membership<P> {
         self.handshakes.get(contact).is_some_and(|handshake| handshake.asked_at.is_some())
     }
 
-    /// Repeats the question to a contact over the stream lane, if datagrams may not pass.
+    /// Also sends a join request over the stream lane if datagrams may be blocked.
     pub(in crate::membership) fn join_by_stream(&mut self, cx: &mut Cx<'_, P>, contact: &P) {
         let has_stream = cx.config.transport.stream.is_some();
         self.joining.company = match self.joining.company {
@@ -82,8 +83,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Notes a sealed packet of a member. If that is held down and sends from another address, it may have moved behind
-    /// NAT while it was cut off. A join with that address tells it of the verdict.
+    /// Handles an encrypted packet from a member. If the member is considered down and sends from a new address, it may
+    /// have moved behind NAT during a partition. A join to that address notifies it of the verdict.
     pub(crate) fn notice_moved(&mut self, cx: &Cx<'_, P>, index: MemberIndex, from: &P) {
         let row = cx.table.row(index);
         if row.status == Status::Down && row.addr != *from && self.is_running() {
@@ -91,7 +92,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Answers a verdict that came as a frame with a join over that connection. Gossip may not get out.
+    /// Refutes a verdict that arrived over a connection by joining over the same connection, because outgoing gossip
+    /// may be blocked.
     pub(in crate::membership) fn refute_by_stream(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -106,15 +108,15 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Joins again if this node hears nobody. Its datagrams may not pass. Members that do not know it, or hold it down,
-    /// answer over the stream lane only to a join.
+    /// Rejoins if this node receives no packets, because its datagrams may be blocked. Members that do not know it, or
+    /// consider it down, respond over the stream lane only to a join.
     pub(in crate::membership) fn rejoin_if_deaf(&mut self, cx: &mut Cx<'_, P>) {
         if cx.config.transport.stream.is_none() || !self.is_deaf(cx) {
             return;
         }
         let table = &*cx.table;
         let open = table.sample(cx.rng, 1, |index| Advert::split(table.hints(index).1).1.is_none()).first().copied();
-        // Those that this node holds down may be the only ones that run.
+        // The members that this node considers down may be the only ones still running.
         let down = table.random_down(cx.rng).filter(|_| open.is_none() || cx.rng.below(4) == 0);
         if let Some(index) = down.or(open) {
             self.retry_join(cx, &table.row(index).addr.clone());
@@ -122,7 +124,8 @@ impl<P: Peer> Membership<P> {
         self.rejoin_behind_nat(cx, |status| status != Status::Left);
     }
 
-    /// Joins again through one of the chosen contacts that are not reached at the address in their record.
+    /// Rejoins through a contact whose status satisfies `is_chosen`, and that was reached at an address other than its
+    /// advertised one.
     pub(in crate::membership) fn rejoin_behind_nat(&mut self, cx: &mut Cx<'_, P>, is_chosen: fn(Status) -> bool) {
         let table = &*cx.table;
         let fits = |(id, addr): &&(NodeId, P)| {
@@ -135,7 +138,7 @@ impl<P: Peer> Membership<P> {
         let chosen = table.signals.contacts().iter().filter(fits).nth(cx.rng.below(count));
         if let Some((_, addr)) = chosen.cloned() {
             self.retry_join(cx, &addr);
-            // After a restart it may refuse the join, but it asks an unknown prober to let it in.
+            // A restarted contact may reject the join, but an unknown node's ping makes it send a join request itself.
             self.intents.push(cx.stats, Target::to(addr), Intent::Ping { number: cx.rng.u32(), promise: 0 });
         }
     }

@@ -1,5 +1,5 @@
-//! The member table in buckets by position. Each bucket has a sum over its live members, by which two tables are
-//! compared, and a list of its rows, so that a range is found without a scan of the whole table.
+//! Partitions the member table into buckets by id hash (*position*) for anti-entropy. Each bucket has a checksum of its
+//! live members for comparing tables, and a linked list of its rows for range queries without a full scan.
 
 use alloc::boxed::Box;
 
@@ -12,10 +12,10 @@ use crate::peer::Peer;
 /// Binary logarithm of the number of buckets in the table. A digest may merge buckets.
 pub(crate) const LOG_BUCKETS: u8 = 8;
 
-/// Sum over the live members of one bucket, and the first of its rows.
+/// A bucket's checksum and the head of its list of rows.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::membership) struct Bucket {
-    /// Lower half of the sum. A digest contains three bytes of it.
+    /// The low 32 bits of the sum of the live members' hashes. A digest includes three of these bytes.
     sum: u32,
     head: u32,
 }
@@ -25,7 +25,7 @@ pub(in crate::membership) fn empty() -> Box<[Bucket; 1 << LOG_BUCKETS]> {
 }
 
 impl<P: Peer> Table<P> {
-    /// Returns the sums of 2^`log` buckets, three bytes each.
+    /// Returns the checksums for 2^`log` buckets, three bytes each.
     pub(in crate::membership) fn bucket_sums(&self, log: u8) -> impl Iterator<Item = [u8; 3]> + '_ {
         self.buckets.chunks(1 << (LOG_BUCKETS - log.min(LOG_BUCKETS))).map(|chunk| {
             let sum = chunk.iter().fold(0_u32, |sum, bucket| sum.wrapping_add(bucket.sum));
@@ -34,8 +34,8 @@ impl<P: Peer> Table<P> {
         })
     }
 
-    /// Returns the live members whose position is in `first..=last`, in ascending order, and the last position covered.
-    /// The search ends with the bucket in which `most` members are reached.
+    /// Returns the live members with a position in `first..=last`, in ascending order, and the last position covered.
+    /// The search stops at the end of the bucket in which it reaches `most` members.
     pub(in crate::membership) fn range(
         &self,
         first: u32,
@@ -66,7 +66,7 @@ impl<P: Peer> Table<P> {
         }
     }
 
-    /// Adds a row to the list of its bucket, but not to the sums.
+    /// Adds a row to its bucket's list, without updating the checksums.
     pub(super) fn link_bucket(&mut self, at: u32) {
         let bucket = self.bucket(at);
         let head = core::mem::replace(&mut self.buckets[bucket].head, at);
@@ -106,8 +106,8 @@ impl<P: Peer> Table<P> {
         (self.row(MemberIndex(at)).position >> (32 - LOG_BUCKETS)) as usize
     }
 
-    /// Returns the row's share of the sums. Members that are not live have none, so that tables agree even if they
-    /// forget members at different times.
+    /// Returns a row's contribution to the checksums. Only live members contribute, so that tables match even if they
+    /// expire dead members at different times.
     fn amount(&self, at: u32) -> u64 {
         let row = self.row(MemberIndex(at));
         if row.status.is_live() { self.key.member(row.member, row.incarnation) } else { 0 }

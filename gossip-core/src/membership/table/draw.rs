@@ -1,4 +1,4 @@
-//! Random draws of members without a scan of the table.
+//! Random sampling of members without scanning the member table.
 
 use gossip_collections::SmallVec;
 
@@ -10,7 +10,7 @@ use crate::random::Rng;
 pub(in crate::membership) type Sample = SmallVec<[MemberIndex; 16]>;
 
 impl<P: Peer> Table<P> {
-    /// Draws up to `count` different live members that fit, never this node.
+    /// Samples up to `count` distinct live members that satisfy `fits`, excluding this node.
     pub(crate) fn sample(&self, rng: &mut Rng, count: usize, fits: impl Fn(MemberIndex) -> bool) -> Sample {
         self.sample_of(rng, count, &fits)
     }
@@ -19,7 +19,7 @@ impl<P: Peer> Table<P> {
         let mut drawn = Sample::new();
         let others = self.live().len() - usize::from(self.row(ME).status.is_live());
         let wanted = count.min(others);
-        // Random draws from a large table rarely miss. A small table is filtered and shuffled.
+        // Use rejection sampling for a large table, where it rarely misses. A small table is filtered and shuffled.
         if self.live().len() > 4 * count + 8 {
             for _ in 0..4 * count + 8 {
                 let index = MemberIndex(self.live()[rng.below(self.live().len())]);
@@ -36,7 +36,7 @@ impl<P: Peer> Table<P> {
         drawn
     }
 
-    /// Returns the other live members. If they are more than `most`, returns only those that changed last.
+    /// Returns the other live members or, if there are more than `most`, only the most recently changed ones.
     #[cfg(feature = "broadcast")]
     pub(crate) fn all_or_newest(&self, most: usize) -> Sample {
         let mut members: Sample = if self.live().len() <= most + 1 {

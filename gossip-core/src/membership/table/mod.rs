@@ -1,5 +1,5 @@
-//! The member table. Rows are found by id, address and short name in constant time, and live and down members are
-//! listed for random draws.
+//! The member table. It supports constant-time lookup by id, address and short name, and keeps lists of the live and
+//! down members for random sampling.
 
 pub(super) mod buckets;
 pub(super) mod draw;
@@ -38,11 +38,11 @@ pub(crate) struct Table<P> {
     pub(super) key: ClusterKey,
     hasher: MapHasher,
     pub(super) rows: Vec<Option<Row<P>>>,
-    /// Notes on each row, at the same index.
+    /// The local state for each row, at the same index.
     notes: Vec<Notes>,
     free: Vec<u32>,
     by_id: HashTable<u32>,
-    /// Live members only, since an address may have belonged to other members before.
+    /// Contains only live members, because addresses can be reused.
     by_addr: HashTable<u32>,
     by_short: HashTable<u32>,
     live: Vec<u32>,
@@ -52,22 +52,22 @@ pub(crate) struct Table<P> {
     pub(super) buckets: Box<[Bucket; 1 << LOG_BUCKETS]>,
     pub(super) fingerprint: u64,
     revision: u64,
-    /// Ring buffer of the row that each of the last revisions changed.
+    /// A ring buffer with the row changed by each recent revision.
     revised: [u32; REVISIONS as usize],
-    /// Loss of first pings, as a measure of the network.
+    /// The network's packet loss, estimated from the first ping of each probe.
     pub(crate) loss: Loss,
     pub(crate) paths: Paths<P>,
-    /// Highest weight of all members; 0 until a weight is set.
+    /// The highest gossip weight of any member, or 0 if no weight has been set.
     pub(super) heaviest: u16,
     #[cfg(feature = "broadcast")]
     zone_reader: fn(&[u8]) -> Option<alloc::string::String>,
-    /// Whether a live member has left, failed or restarted since this node's start.
+    /// Whether a live member has left, failed or restarted since this node started.
     #[cfg(feature = "broadcast")]
     pub(crate) has_seen_departure: bool,
-    /// Ring buffer of the rows that changed last.
+    /// A ring buffer of the most recently changed rows.
     recent: [u32; RECENT],
     recent_at: usize,
-    /// A member that long packets may not reach.
+    /// A member whose path needs an MTU probe.
     pub(super) doubted_path: Option<MemberIndex>,
     pub(crate) signals: Signals<P>,
 }
@@ -107,7 +107,7 @@ impl<P: Peer> Table<P> {
         table
     }
 
-    /// Reserves room for exactly `members` more live members.
+    /// Reserves capacity for exactly `members` additional live members.
     pub(super) fn reserve(&mut self, members: usize) {
         self.rows.reserve_exact(members);
         self.notes.reserve_exact(members);
@@ -137,7 +137,7 @@ impl<P: Peer> Table<P> {
         MemberIndex(at)
     }
 
-    /// Applies a newer record to a row, and updates the indices and sums.
+    /// Applies a newer record to a row, and updates the indexes and checksums.
     pub(super) fn update(&mut self, index: MemberIndex, record: &Record<P>, status: Status) {
         #[cfg(feature = "broadcast")]
         if index != ME && self.row(index).status.is_live() {
@@ -155,7 +155,7 @@ impl<P: Peer> Table<P> {
         }
         let known = self.row(index);
         if known.member != record.member || !known.status.is_live() {
-            // Frames may have failed because the member was away.
+            // Earlier stream failures may have been caused by the member's outage, so reset them.
             if let Some(trouble) = self.notes_mut(index).trouble_mut_if() {
                 trouble.stream = Stream::default();
             }
@@ -182,7 +182,8 @@ impl<P: Peer> Table<P> {
         self.recent_at = (self.recent_at + 1) % RECENT;
     }
 
-    /// Marks a live member as suspect, or as alive again. Sums do not cover this, so other members' tables still match.
+    /// Marks a live member as suspect or alive. Suspicion is not part of the checksums, so the table still matches
+    /// those of other members.
     pub(super) fn set_doubt(&mut self, index: MemberIndex, doubt: bool) {
         let row = self.row_mut(index);
         if row.status.is_live() {
@@ -215,7 +216,7 @@ impl<P: Peer> Table<P> {
         }
     }
 
-    /// Outside of [`Self::update`], only fields that no sum or index covers may be changed.
+    /// Returns a mutable row. Only [`Self::update`] may change the fields that are indexed or checksummed.
     #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(super) fn row_mut(&mut self, index: MemberIndex) -> &mut Row<P> {
         self.rows[index.0 as usize].as_mut().expect("an index in use belongs to a row")
@@ -226,12 +227,12 @@ impl<P: Peer> Table<P> {
         &mut self.notes[index.0 as usize]
     }
 
-    /// Advances the revision after a change that concerns no row.
+    /// Increments the revision after a change that is not specific to a row.
     pub(super) fn touch(&mut self) {
         self.revise(MemberIndex(NONE));
     }
 
-    /// Advances the revision after a change of a row or its profile.
+    /// Increments the revision after a change to a row or its profile.
     pub(super) fn revise(&mut self, index: MemberIndex) {
         self.revised[(self.revision % REVISIONS) as usize] = index.0;
         self.revision += 1;
@@ -248,13 +249,13 @@ impl<P: Peer> Table<P> {
         self.rows.get(index.0 as usize)?.as_ref()
     }
 
-    /// Returns the notes on a row. They are empty if the index is not in use.
+    /// Returns a row's local state, which is empty if the index is not in use.
     #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(super) fn notes(&self, index: MemberIndex) -> &Notes {
         &self.notes[index.0 as usize]
     }
 
-    /// Returns the row as a record. A suspect counts as alive, since a suspicion is local to this node.
+    /// Returns the row as a record. A suspect is reported as alive, because suspicion is local to this node.
     pub(crate) fn record(&self, index: MemberIndex) -> Record<P> {
         let (row, notes) = (self.row(index), self.notes(index));
         let claim = match row.status {
@@ -294,7 +295,7 @@ impl<P: Peer> Table<P> {
         self.get(index).is_some_and(|row| row.status.is_live() && row.addr == *addr)
     }
 
-    /// Returns this node's short name, or `None` until the table holds its present generation.
+    /// Returns this node's short name, or `None` if the table does not have its current generation yet.
     pub(crate) fn local_short_name(&self, me: Identity) -> Option<u32> {
         let row = self.row(ME);
         (row.member == me).then_some(row.short)
@@ -323,7 +324,8 @@ impl<P: Peer> Table<P> {
         self.find_only_short(short).filter(|index| self.row(*index).status.is_live())
     }
 
-    /// Notes that a member knows this node's generation: it answered another protocol's question under the full name.
+    /// Records that a member knows this node's generation, because it responded to another protocol's request that
+    /// carried the full identity.
     #[cfg(feature = "broadcast")]
     pub(crate) fn has_answered(&mut self, index: MemberIndex) {
         self.row_mut(index).knows_me = true;
@@ -335,7 +337,7 @@ impl<P: Peer> Table<P> {
         self.get(index).is_some_and(|row| row.status.is_live() && row.member == member)
     }
 
-    /// Iterates over all rows, this node's first.
+    /// Iterates over all rows, starting with this node's.
     pub(crate) fn rows(&self) -> impl Iterator<Item = &Row<P>> {
         self.rows.iter().flatten()
     }
@@ -349,7 +351,8 @@ impl<P: Peer> Table<P> {
         self.rows.len() - self.free.len()
     }
 
-    /// Highest number of members ever held. Free rows are reused before new ones are added.
+    /// Returns the highest number of members ever stored. This is the length of `rows`, because free rows are reused
+    /// first.
     pub(super) fn peak(&self) -> usize {
         self.rows.len()
     }
@@ -358,12 +361,12 @@ impl<P: Peer> Table<P> {
         &self.down
     }
 
-    /// Indices of the live members, this node included.
+    /// Returns the indices of the live members, including this node.
     pub(crate) fn live(&self) -> &[u32] {
         &self.live
     }
 
-    /// Number of live members that are not suspect, this node included.
+    /// Returns the number of live members that are not suspect, including this node.
     pub(super) fn alive(&self) -> usize {
         self.live.len() - self.suspects
     }
@@ -372,12 +375,13 @@ impl<P: Peer> Table<P> {
         self.revision
     }
 
-    /// Returns the rows that changed after a revision and still exist, some of them twice. `None` if too many changed.
+    /// Returns the existing rows changed since `revision`, possibly with duplicates, or `None` if too many have
+    /// changed.
     pub(crate) fn changed_since(&self, revision: u64) -> Option<impl Iterator<Item = MemberIndex> + use<'_, P>> {
         Some(self.revised_since(revision)?.filter(|index| self.get(*index).is_some()))
     }
 
-    /// As [`Self::changed_since`], with the rows that were removed.
+    /// Like [`Self::changed_since`], but includes removed rows.
     pub(super) fn revised_since(&self, revision: u64) -> Option<impl Iterator<Item = MemberIndex> + use<'_, P>> {
         let revised = (revision..self.revision).map(|at| self.revised[(at % REVISIONS) as usize]);
         (self.revision.checked_sub(revision)? <= REVISIONS).then(|| revised.filter(|at| *at != NONE).map(MemberIndex))
@@ -387,7 +391,7 @@ impl<P: Peer> Table<P> {
         self.fingerprint as u32
     }
 
-    /// Returns the live members whose rows changed last, each once, newest first.
+    /// Returns the most recently changed live members, newest first and without duplicates.
     pub(super) fn newest(&self) -> SmallVec<[MemberIndex; 4]> {
         let mut newest = SmallVec::new();
         for back in 1..=RECENT {
@@ -403,13 +407,13 @@ impl<P: Peer> Table<P> {
         self.row(index).position
     }
 
-    /// Counts the members that are down and were entered as such at `since` or later.
+    /// Counts the members that are down and were marked down at or after `since`.
     pub(super) fn fallen_since(&self, since: Instant) -> usize {
         let fell = |at: &&u32| self.notes(MemberIndex(**at)).verdict().is_some_and(|verdict| verdict.at >= since);
         self.down.iter().filter(fell).count()
     }
 
-    /// Adds a row to the sums, the indices, and the list of live or down members.
+    /// Adds a row to the checksums, the indexes, and the list of live or down members.
     fn link(&mut self, at: u32) {
         self.revise(MemberIndex(at));
         self.add_to_sums(at);
@@ -463,8 +467,8 @@ pub(super) fn row_of<P>(rows: &[Option<Row<P>>], at: u32) -> &Row<P> {
     rows[at as usize].as_ref().expect("an index in use belongs to a row")
 }
 
-/// Appends to a list that may become as long as the table. The capacity grows by an eighth, since doubling it could
-/// leave half of it unused.
+/// Appends to a list that can grow to the size of the table. Capacity grows by an eighth, because doubling could waste
+/// half of the allocation.
 pub(super) fn push<T>(list: &mut Vec<T>, item: T) {
     if list.len() == list.capacity() {
         list.reserve_exact(list.len() / 8 + 16);

@@ -1,5 +1,5 @@
-//! Local notes on each member, for failure detection, events and the comparison of tables. They are apart from the
-//! rows, so that packets need not read past them.
+//! Local per-member state for failure detection, events and anti-entropy. It is stored separately from the table rows,
+//! which keeps the data that every packet needs compact.
 
 use alloc::boxed::Box;
 
@@ -17,31 +17,31 @@ use crate::time::Instant;
 /// Metadata, hints and zone of a member.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Profile {
-    /// Newest version that was announced.
+    /// The newest version that the member has announced.
     pub(in crate::membership) newest: u64,
-    /// Version of the data held here; 0 if none has arrived.
+    /// The version of the stored data, or 0 if none has been received.
     pub(crate) version: u64,
-    /// Whether the newest version has arrived, and exceeds this node's limits.
+    /// Whether the newest version was received but rejected for exceeding this node's size limits.
     pub(in crate::membership) is_refused: bool,
     pub(crate) metadata: Box<[u8]>,
     pub(crate) hints: Box<[u8]>,
-    /// Name of the zone; empty if there is none.
+    /// The zone name, or empty if there is none.
     pub(crate) zone: Box<[u8]>,
-    /// Hash of that name, or else of the zone that the metadata names.
+    /// The hash of the zone name or, if that is empty, of the zone given in the metadata.
     #[cfg(feature = "broadcast")]
     pub(in crate::membership) zone_hash: Option<core::num::NonZeroU32>,
 }
 
 #[derive(Debug)]
 pub(in crate::membership) struct Notes {
-    /// Present once the member announced a profile.
+    /// Allocated once the member announces a profile.
     profile: Option<Box<Profile>>,
     trouble: Option<Box<Trouble>>,
     pub(in crate::membership) event: BatchPlace,
     /// When the member last sent a ping.
     heard: Coarse,
     pub(in crate::membership) rtt: RoundTrip,
-    /// Network coordinate that the member reported.
+    /// The network coordinate that the member last reported.
     pub(in crate::membership) place: Option<PackedCoordinate>,
     /// Index in the table's list of live or down members.
     pub(super) drawn_at: u32,
@@ -49,24 +49,25 @@ pub(in crate::membership) struct Notes {
     pub(in crate::membership) check: u16,
     /// Number of the last received table page that listed the member.
     pub(in crate::membership) page: u16,
-    /// How often the member is chosen for gossip, relative to others.
+    /// The member's relative probability of being selected as a gossip target.
     pub(in crate::membership) weight: u16,
 }
 
 const _: () = assert!(size_of::<Notes>() <= 48);
 
-/// Notes that only the few members with some trouble need.
+/// Per-member state that only a few members need, such as those that are slow or have failed. It is allocated on
+/// demand.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Trouble {
     pub(in crate::membership) refutations: Refutations,
     pub(in crate::membership) ack_delay: AckDelay,
-    /// Limits how many down verdicts by this member are followed up, and how many claims that it left.
+    /// Rate limit for verifying this member's verdicts, and claims that it has left.
     pub(in crate::membership) claims: Allowance,
-    /// Limits how many suspicions reported by this member are followed up.
+    /// Rate limit for acting on this member's suspicion reports.
     pub(in crate::membership) suspicions: Allowance,
-    /// When the member last answered although others reported it down.
+    /// When the member last responded after it had been reported down.
     pub(in crate::membership) dismissed: Option<Instant>,
-    /// The stream lane to the member, once a protocol has reported on it.
+    /// The health of the stream lane to the member, as reported by the protocols that use it.
     pub(in crate::membership) stream: Stream,
     #[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
     pub(in crate::membership) rates: crate::path::link::Rates,
@@ -91,12 +92,12 @@ impl Notes {
         }
     }
 
-    /// Newest version of the profile that was announced. The profile held here may be older or missing.
+    /// Returns the newest announced profile version. The stored profile may be older or missing.
     pub(in crate::membership) fn profile_version(&self) -> u64 {
         self.profile.as_ref().map_or(0, |profile| profile.newest)
     }
 
-    /// Notes that a version was announced.
+    /// Records that the member has announced this profile version.
     pub(super) fn expect_profile(&mut self, version: u64) {
         if version > 0 || self.profile.is_some() {
             let profile = self.profile.get_or_insert_default();
@@ -122,12 +123,12 @@ impl Notes {
         self.profile.as_deref().filter(|profile| profile.version > 0)
     }
 
-    /// Returns the zone that the member reported; empty if there is none, or none has arrived yet.
+    /// Returns the member's zone, which is empty if it has none or its profile has not arrived yet.
     pub(in crate::membership) fn zone(&self) -> &[u8] {
         self.profile.as_ref().map_or(&[], |profile| &profile.zone)
     }
 
-    /// Version of the profile held here; 0 if none has arrived.
+    /// Returns the version of the stored profile, or 0 if none has been received.
     pub(in crate::membership) fn held_version(&self) -> u64 {
         self.profile.as_ref().map_or(0, |profile| profile.version)
     }
@@ -141,7 +142,7 @@ impl Notes {
         self.profile.as_deref_mut()
     }
 
-    /// Removes the profile. Another generation of the member has its own.
+    /// Removes and returns the profile, for example because the member has a new generation.
     pub(in crate::membership) fn drop_profile(&mut self) -> Option<Box<Profile>> {
         self.profile.take()
     }
@@ -176,12 +177,12 @@ impl Notes {
         }
     }
 
-    /// Notes that the member sent a ping.
+    /// Records a ping from the member.
     pub(in crate::membership) fn hear(&mut self, now: Instant) {
         self.heard = Coarse::at(now);
     }
 
-    /// When the member last sent a ping, to 16 ms.
+    /// Returns when the member last sent a ping, with a resolution of 16 ms.
     pub(in crate::membership) fn heard(&self, now: Instant) -> Option<Instant> {
         self.heard.before(now)
     }
@@ -192,8 +193,8 @@ impl Notes {
     }
 }
 
-/// A time in steps of 16 ms that wraps around after two years. It can order two times less than a year apart. 0 means
-/// never.
+/// A compact timestamp with a resolution of 16 ms that wraps around after two years. Comparisons are valid for times
+/// less than a year apart. Zero means never.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Coarse(u32);
 
@@ -202,7 +203,7 @@ impl Coarse {
         Self(((instant.as_micros() >> 14) as u32).max(1))
     }
 
-    /// Returns the time, taken to be within the two years before `now`.
+    /// Converts the timestamp to an instant, assuming that it is within the two years before `now`.
     fn before(self, now: Instant) -> Option<Instant> {
         let ago = u64::from(Self::at(now).0.wrapping_sub(self.0)) << 14;
         (self.0 > 0).then(|| Instant::from_micros(now.as_micros().saturating_sub(ago)))

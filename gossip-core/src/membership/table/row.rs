@@ -1,4 +1,5 @@
-//! The part of a member's state that packets and sums need. The rest is in its [`super::notes`].
+//! A member table row, with the fields needed for packet processing and checksums. Other per-member state is in
+//! [`super::notes`].
 
 use alloc::vec::Vec;
 
@@ -7,10 +8,10 @@ use crate::peer::Peer;
 use crate::time::Instant;
 use crate::wire::membership::Record;
 
-/// Index that refers to nothing.
+/// The sentinel for a missing index.
 pub(in crate::membership) const NONE: u32 = u32::MAX;
 
-/// Index of a member's row. It is reused once the member is forgotten.
+/// The index of a member's row. It is reused after the member has been removed from the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MemberIndex(pub(in crate::membership) u32);
 
@@ -26,9 +27,9 @@ pub(crate) const ME: MemberIndex = MemberIndex(0);
 /// Status of a member as this node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Status {
-    /// The member takes part.
+    /// The member is considered healthy.
     Alive,
-    /// The member did not answer this node, but still counts as live. Other members may see it differently.
+    /// The member is not responding to this node, but still counts as live. Other members may not suspect it.
     Suspect,
     /// The member failed.
     Down,
@@ -43,31 +44,32 @@ impl Status {
     }
 }
 
-/// Why a member is down, as far as this node knows.
+/// The details of why a member was declared down, as far as this node knows them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// The member that decided it.
+    /// The member that declared it down.
     pub by: NodeId,
-    /// The member whose suspicion this node heard first, or this node itself. `None` if it heard only the verdict.
+    /// The first member known to have suspected it, which may be this node. `None` if only the verdict was received.
     pub accused: Option<NodeId>,
-    /// The observers whose confirmation counted, if this node decided. Else all members known to suspect the member.
+    /// If this node made the decision, the observers whose confirmations counted. Otherwise, all members known to
+    /// suspect it.
     pub confirmed: Vec<NodeId>,
     /// When this node accepted the verdict.
     pub at: Instant,
 }
 
-/// Whether a member says that it has a stream lane.
+/// Whether a member has advertised a stream lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Frames {
     /// No packet has arrived from the member yet.
     Unheard,
-    /// The member takes no frames.
+    /// The member does not accept frames.
     No,
-    /// The member takes frames, as far as is known.
+    /// The member accepted frames when it last sent a packet.
     Yes,
 }
 
-/// A member. The row fits into one cache line if addresses are short.
+/// One member's entry in the table. It fits in a cache line if the address type is small.
 #[derive(Debug)]
 pub(crate) struct Row<P> {
     pub(crate) member: Identity,
@@ -87,7 +89,7 @@ pub(crate) struct Row<P> {
 const _: () = assert!(size_of::<Option<Row<u64>>>() <= 64);
 
 impl<P: Peer> Row<P> {
-    /// Creates the row of a new member. It is in no list yet.
+    /// Creates the row for a new member, without linking it into any list.
     pub(in crate::membership) fn new(record: &Record<P>, status: Status, short: u32, position: u32) -> Self {
         Self {
             member: record.member,
@@ -113,7 +115,7 @@ impl<P: Peer> Row<P> {
         self.short
     }
 
-    /// Whether this member said that it takes no frames.
+    /// Whether the member has advertised that it does not accept frames.
     #[cfg(feature = "direct")]
     pub(crate) fn has_no_stream_lane(&self) -> bool {
         self.frames == Frames::No

@@ -1,5 +1,5 @@
-//! Choice of members to gossip with. Members of this node's own zone and heavier members are chosen more often. Failure
-//! detection draws from all members alike instead, and all members agree on the observers.
+//! Selects gossip targets, favouring members in this node's zone and those with a higher weight. Failure detection
+//! samples uniformly instead, and weights do not affect the choice of observers.
 
 use super::Table;
 use super::draw::Sample;
@@ -11,11 +11,11 @@ use crate::random::Rng;
 
 /// Default weight of a member.
 pub(super) const WEIGHT: u16 = 100;
-/// The minimum weight is the highest weight divided by this.
+/// The effective weight of a member is at least the highest weight divided by this value.
 const MAX_WEIGHT_RATIO: u16 = 16;
-/// One draw in this many goes to another zone, so that zones hear of each other.
+/// One in this many targets is in another zone, so that updates cross zones.
 const DRAWS_PER_OTHER_ZONE: usize = 4;
-/// Maximum number of draws for one member. After that a member that fits less well is taken.
+/// Maximum number of attempts to sample one target, after which a less suitable member is used.
 const DRAWS: usize = 64;
 
 #[cfg(feature = "broadcast")]
@@ -26,7 +26,7 @@ impl<P: Peer> Table<P> {
         self.touch();
     }
 
-    /// Finds the zone of a member whose profile has changed.
+    /// Recomputes a member's zone hash after its profile has changed.
     pub(in crate::membership) fn note_zone(&mut self, index: MemberIndex) {
         let Some(profile) = self.notes[index.0 as usize].profile_mut() else { return };
         let named = profile.zone.is_empty().then(|| (self.zone_reader)(&profile.metadata)).flatten();
@@ -44,7 +44,7 @@ impl<P: Peer> Table<P> {
         self.zone_hash(ME).is_some_and(|zone| self.zone_hash(index) != Some(zone))
     }
 
-    /// Returns the other live members of this node's zone, if it has one. That scans the table.
+    /// Returns the other live members in this node's zone, if it has one. This scans the table.
     pub(crate) fn zone_members(&self) -> impl Iterator<Item = MemberIndex> {
         let live = if self.zone_hash(ME).is_some() { self.live() } else { &[] };
         live.iter().map(|at| MemberIndex(*at)).filter(|index| *index != ME && !self.is_abroad(*index))
@@ -64,12 +64,12 @@ impl<P: Peer> Table<P> {
         self.find(id).map(|index| self.notes(index).weight)
     }
 
-    /// Picks up to `count` different live members to gossip with, never this node.
+    /// Picks up to `count` distinct live members as gossip targets, excluding this node.
     pub(crate) fn pick(&self, rng: &mut Rng, count: usize, fits: impl Fn(MemberIndex) -> bool) -> Sample {
         self.pick_of(rng, count, &fits)
     }
 
-    /// All callers share this code.
+    /// The non-generic implementation of [`Self::pick`].
     fn pick_of(&self, rng: &mut Rng, count: usize, fits: &dyn Fn(MemberIndex) -> bool) -> Sample {
         let zone = self.notes(ME).zone();
         if zone.is_empty() && self.heaviest == 0 {
@@ -98,7 +98,7 @@ impl<P: Peer> Table<P> {
         picked
     }
 
-    /// Accepts a member at random, in proportion to its weight against the highest.
+    /// Accepts a member with a probability equal to its weight divided by the highest weight.
     fn accepts(&self, rng: &mut Rng, index: MemberIndex) -> bool {
         let weight = self.notes(index).weight.max(self.heaviest / MAX_WEIGHT_RATIO);
         weight >= self.heaviest || rng.below(self.heaviest.into()) < usize::from(weight)
@@ -124,7 +124,7 @@ mod tests {
         NodeId::from_bytes(u128::from(at).to_be_bytes())
     }
 
-    /// Creates a table with this node, 0, and members 1 to 20, each in the given zone.
+    /// Creates a table with this node (0) and members 1 to 20, whose zones are given by `zone`.
     fn table(rng: &mut Rng, zone: fn(u64) -> &'static str) -> Table<u64> {
         let mut table = Table::new(ClusterKey::new(""), rng, Identity::new(id(0), 1), 0, Duration::ZERO);
         for at in 0..=20 {
@@ -142,7 +142,7 @@ mod tests {
         table
     }
 
-    /// Counts how often each member was picked, one at a time.
+    /// Picks one member many times, and returns how often each was picked.
     fn drawn(table: &Table<u64>, rng: &mut Rng) -> Vec<usize> {
         let mut drawn = alloc::vec![0; 21];
         for _ in 0..DRAWN {

@@ -1,5 +1,5 @@
-//! Merges received records into the table. The highest record wins, by generation, then incarnation, then claim, so the
-//! order of arrival does not matter.
+//! Merges received member records into the table. Records are ordered by generation, incarnation and status, and the
+//! highest wins, so the result does not depend on the order of arrival.
 
 use alloc::boxed::Box;
 use core::cmp::Ordering;
@@ -21,27 +21,27 @@ use crate::protocol::Cx;
 use crate::time::Instant;
 use crate::wire::membership::{Claim, Record};
 
-/// From this incarnation on a refutation takes a new generation, not the next incarnation. Otherwise a forged maximum
-/// would leave this node without an answer.
+/// At or above this incarnation, a refutation increments the generation instead. Otherwise a forged record with the
+/// maximum incarnation could not be refuted.
 const MAX_INCARNATION: u64 = 1 << 40;
-/// How long a member that was entered as down still counts towards the expected number of members.
+/// How long a member that was marked down still counts towards the cluster size for partition detection.
 pub(in crate::membership) const ROSTER_MEMORY: Duration = Duration::from_secs(60);
 
 /// Result of merging a record into the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Applied {
-    /// The table holds a newer record.
+    /// The table has a newer record.
     Older,
-    /// The table holds this record already.
+    /// The table already has this record.
     Same,
-    /// The record was entered or is being checked, or it concerns this node.
+    /// The record was applied, is being verified, or describes this node.
     Known,
     /// The member is unknown, and the table is full.
     NoRoom,
 }
 
 impl<P: Peer> Membership<P> {
-    /// Merges a record into the table. `first_hand` means that the member it describes sent it.
+    /// Merges a record into the table. `first_hand` means that it came directly from the member that it describes.
     pub(in crate::membership) fn apply(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, first_hand: bool) -> Applied {
         #[cfg(feature = "identities")]
         if self.signing.is_on() {
@@ -110,10 +110,11 @@ impl<P: Peer> Membership<P> {
         let revived = !before.is_live() && status.is_live();
         let moved = row.addr != record.addr || cx.table.notes(index).profile_version() != record.profile;
         if same_life && before.is_live() && status.is_live() && !moved {
-            // A higher incarnation that changes nothing else refutes a verdict that others believed.
+            // A higher incarnation with no other change means that the member refuted a verdict which others had
+            // accepted.
             cx.table.notes_mut(index).trouble_mut().refutations.record(cx.now);
         }
-        // A newer record settles a claim that is still being checked.
+        // A newer record supersedes a claim that is still being verified.
         let answered = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
         if before != status || !same_life || answered {
             self.checks.close(cx.table, index);
@@ -133,24 +134,24 @@ impl<P: Peer> Membership<P> {
         self.changed(cx, index, record, change);
     }
 
-    /// Follows up on a member that is live again. `before` is the status that it had.
+    /// Handles a member that has become live again. `before` is its previous status.
     fn note_return(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, before: Status) {
         if before == Status::Down {
             self.recent_failures.pop_back();
             self.minority.note_return(cx.now);
         }
         self.schedule.add_member(cx.rng, index, cx.table.live().len());
-        // Other members behind the same broken link may be back too, so the next one is contacted soon.
+        // Other members behind the same failed link may have recovered too, so try the next one soon.
         self.address_book.set_next_round(cx.now + cx.config.membership.gossip_interval);
     }
 
-    /// Withdraws a tentative verdict, because its member has answered. The member need not refute it.
+    /// Withdraws a tentative verdict because the member has responded. The member does not need to refute it.
     pub(in crate::membership) fn withdraw_verdict(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         #[cfg(feature = "identities")]
         if !self.signing.withdraw_verdict(index) {
             return;
         }
-        // If other members missed it too, the fault may be the member's own.
+        // If other members could not reach it either, the member itself may have been at fault.
         let was_confirmed = cx.table.notes(index).verdict().is_some_and(|verdict| verdict.confirmed != [cx.me.id]);
         if was_confirmed {
             cx.table.notes_mut(index).trouble_mut().refutations.record(cx.now);
@@ -161,8 +162,8 @@ impl<P: Peer> Membership<P> {
         self.changed(cx, index, &record, Some(MemberChange::Up));
     }
 
-    /// Whether a claim that a live member failed or left changes nothing: the accused disproved one within
-    /// `suspicion.patience`, or one is being checked already.
+    /// Whether a claim that a live member failed or left can be ignored, because the member disproved one within
+    /// `suspicion.patience` or one is already being verified.
     pub(super) fn is_settled(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
         let memory = cx.config.membership.suspicion.patience;
         let dismissed = cx.table.notes(index).trouble().and_then(|trouble| trouble.dismissed);
@@ -170,13 +171,13 @@ impl<P: Peer> Membership<P> {
             || self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some())
     }
 
-    /// Checks another member's claim that a live member failed or left, unless the allowance is used up. Each author of
-    /// down verdicts has an allowance, and so has each member that is said to have left.
+    /// Starts verifying a claim that a live member failed or left, subject to a rate limit. A verdict is charged to the
+    /// member that declared it, and a leave to the member that supposedly left.
     pub(super) fn weigh(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, author: MemberIndex, claimed: Claimed) {
         if !cx.config.keeps(Safeguard::Asking) {
             return self.enter(cx, index, claimed);
         }
-        // This node has pinged a suspect often enough already.
+        // This node has already pinged the suspect enough times.
         if cx.table.row(index).status == Status::Suspect {
             return self.accept_claim(cx, index, claimed);
         }
@@ -185,7 +186,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Follows up on a changed row. `change` is reported to the application.
+    /// Updates the dependent state after a row has changed, and reports `change` to the application.
     fn changed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, record: &Record<P>, change: Option<MemberChange>) {
         let status = cx.table.row(index).status;
         self.address_book.follow(cx, index);
@@ -195,7 +196,7 @@ impl<P: Peer> Membership<P> {
         if !status.is_live() {
             let tombstone = Tombstone { member: record.member, incarnation: record.incarnation, at: cx.now };
             self.tombstones.push_back((cx.now + cx.config.membership.forget_after, tombstone));
-            // Members that fail again and again leave outdated tombstones behind.
+            // Members that fail repeatedly leave obsolete tombstones behind.
             if self.tombstones.len() > Self::max_tombstones(cx.table.len()) {
                 self.tombstones.retain(|(_, tombstone)| tombstone.occupant(cx.table).is_some());
             }
@@ -208,7 +209,7 @@ impl<P: Peer> Membership<P> {
         if let Some(change) = change {
             self.tell(cx, index, change);
         }
-        // A member that failed while this node was off is no news to the others.
+        // The others already know about a member that failed while this node was offline.
         let was_missing = self.former.met(record.member.id, status);
         if !(was_missing && status == Status::Down) {
             self.spread(cx, index);
@@ -220,7 +221,7 @@ impl<P: Peer> Membership<P> {
         2 * members + 16
     }
 
-    /// Enters this node's own verdict.
+    /// Declares a member down on this node's own authority.
     pub(in crate::membership) fn declare_down(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -240,7 +241,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Enters into the table that a live member failed or left.
+    /// Marks a member as down or left in the table.
     pub(in crate::membership) fn enter(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
         #[cfg(feature = "identities")]
         let claimed = self.sign_verdict(cx, index, claimed);
@@ -265,7 +266,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Reports a change of a member to the application.
+    /// Emits a membership event to the application.
     pub(in crate::membership) fn tell(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, change: MemberChange) {
         let trouble = cx.table.notes_mut(index).trouble_mut_if();
         let flapping = trouble.as_ref().is_some_and(|trouble| trouble.refutations.is_flapping(cx.now));
@@ -274,7 +275,7 @@ impl<P: Peer> Membership<P> {
             MemberChange::Up if flapping && trouble.is_some_and(|trouble| trouble.refutations.take_news()) => {
                 MemberChange::Flapping
             }
-            // A flapping member that is suspected once more is not reported.
+            // Suppress further suspicions of a member that has been reported as flapping.
             MemberChange::Suspect if hides_suspicions => return,
             change => change,
         };
@@ -289,12 +290,13 @@ impl<P: Peer> Membership<P> {
         cx.events.push_member(event, &mut cx.table.notes_mut(index).event);
     }
 
-    /// Forgets the member that has been down or gone for longest. Returns whether there was one.
+    /// Evicts the member that failed or left longest ago. Returns whether there was one.
     fn forget_one(&mut self, cx: &mut Cx<'_, P>) -> bool {
         (0..self.tombstones.len()).any(|_| self.drop_oldest_tombstone(cx))
     }
 
-    /// Forgets the member of the oldest tombstone, unless it has returned since. Returns whether it is forgotten.
+    /// Removes the oldest tombstone and its member, unless the member has since returned. Returns whether the member
+    /// was removed.
     pub(in crate::membership) fn drop_oldest_tombstone(&mut self, cx: &mut Cx<'_, P>) -> bool {
         let oldest = self.tombstones.pop_front();
         let Some(index) = oldest.and_then(|(_, tombstone)| tombstone.occupant(cx.table)) else { return false };
@@ -307,7 +309,7 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Handles a record about this node. An accusation is refuted under a higher incarnation (SWIM §4.2).
+    /// Handles a record about this node. A false one is refuted with a higher incarnation (SWIM §4.2).
     pub(super) fn apply_to_me(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> Applied {
         if self.has_yielded() || record.claim == Claim::Alive && self.meets_namesake(cx, record) {
             return Applied::Known;
@@ -317,8 +319,8 @@ impl<P: Peer> Membership<P> {
             return Applied::Older;
         }
         if record.member.generation > cx.me.generation {
-            // A later generation that is alive speaks for itself. If it is said to be down or gone, this node has to
-            // outrank the claim: else it would count as dead under a generation that it never had.
+            // A live later generation needs no action here. If it is reported as down or left, this node must supersede
+            // the record, or it would be considered dead under a generation that it never had.
             if record.claim != Claim::Alive && self.is_running() {
                 cx.stats.refutations += 1;
                 self.take_generation_after(cx, record.member.generation);
@@ -336,12 +338,12 @@ impl<P: Peer> Membership<P> {
         Applied::Known
     }
 
-    /// Publishes a statement that outranks everything said about this node under `incarnation`.
+    /// Publishes a record that supersedes every record about this node with the given `incarnation`.
     pub(in crate::membership) fn refute(&mut self, cx: &mut Cx<'_, P>, incarnation: u64) {
         explain!(WARN, incarnation, "record refuted: other members have this node as down, or in another state");
         cx.stats.refutations += 1;
         cx.table.signals.raise(crate::relay::Signal::Refuted);
-        // Then this node's record spreads like that of any member that had seemed to fail.
+        // This gives the new record the extra retransmissions of any member that appeared to fail.
         cx.table.notes_mut(ME).trouble_mut().refutations.record(cx.now);
         let mut answer = cx.table.record(ME);
         if incarnation < MAX_INCARNATION {
@@ -354,14 +356,14 @@ impl<P: Peer> Membership<P> {
         self.publish(cx, answer);
     }
 
-    /// Takes the generation after `known`, under which others hold a record of this node.
+    /// Switches to the generation after `known`, which other members have recorded for this node.
     pub(in crate::membership) fn take_generation_after(&mut self, cx: &mut Cx<'_, P>, known: u64) {
         cx.me.generation = known.saturating_add(1);
         self.restate(cx, |_| ());
     }
 }
 
-/// A member that failed or left, and the incarnation under which it did.
+/// A member that failed or left, with its incarnation at that time.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::membership) struct Tombstone {
     member: Identity,
@@ -370,18 +372,18 @@ pub(in crate::membership) struct Tombstone {
 }
 
 impl Tombstone {
-    /// Returns the member, unless a newer record of it has arrived.
+    /// Returns the member's row, unless a newer record has superseded this tombstone.
     fn occupant<P: Peer>(&self, table: &Table<P>) -> Option<MemberIndex> {
         let index = table.find(self.member.id)?;
         let row = table.row(index);
         let same = row.member == self.member && row.incarnation == self.incarnation && !row.status.is_live();
-        // A verdict that was withdrawn may be followed by another one under the same incarnation.
+        // A withdrawn verdict can be followed by another with the same incarnation.
         let is_outdated = table.notes(index).verdict().is_some_and(|verdict| verdict.at > self.at);
         (same && !is_outdated).then_some(index)
     }
 }
 
-/// Compares a record with the table's.
+/// Compares a record with the member's current row.
 pub(in crate::membership) fn compare<P: Peer>(table: &Table<P>, index: MemberIndex, record: &Record<P>) -> Ordering {
     let row = table.row(index);
     let said = (record.member.generation, record.incarnation, rank(record.claim));
@@ -409,7 +411,7 @@ fn rank(claim: Claim) -> u8 {
     rank_of(status_of(claim))
 }
 
-/// Rank of a claim. The higher one of two claims under one incarnation wins (SWIM §4.2).
+/// Returns the precedence of a status. Between records with the same incarnation, the higher one wins (SWIM §4.2).
 fn rank_of(status: Status) -> u8 {
     match status {
         Status::Alive | Status::Suspect => 0,

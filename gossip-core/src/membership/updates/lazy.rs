@@ -1,7 +1,8 @@
-//! Lazy push, as in Plumtree (Leitao, Pereira, Rodrigues, SRDS 2007 §3). An update is sent in full once, and then
-//! announced by notices of five bytes, unless it says that a member failed or left. Members that lack the record ask
-//! for it. While many members join, most updates reach members that have them already, and a full record is six times
-//! as long.
+//! Lazy push for membership updates, as in Plumtree (Leitao, Pereira, Rodrigues, SRDS 2007 §3).
+//!
+//! Except for failures and departures, an update is sent in full once and then announced with five-byte *notices*.
+//! Members that are missing the record request it. This saves bandwidth when many members join, because most updates
+//! then reach members that already have them, and a full record is six times as long.
 
 use core::time::Duration;
 
@@ -19,22 +20,23 @@ use crate::wire::List;
 use crate::wire::membership::Notice;
 use crate::wire::{Item as _, Writer, tag};
 
-/// Number of notices sent for an update. With this many, about one member in a thousand is missed (Demers et al., PODC
-/// 1987 §1.4), which the table digest repairs.
+/// Number of notices sent per update. This misses about one member in a thousand (Demers et al., PODC 1987 §1.4), which
+/// anti-entropy repairs.
 const NOTICES: u8 = 7;
-/// Number of notices for a member that had seemed to fail. All members heard that it was down, so the correction has to
-/// reach all of them soon.
+/// Number of notices for a member that has refuted its failure. All members heard that it was down, so the correction
+/// must reach all of them quickly.
 const REVIVALS: u8 = 10;
-/// Maximum number of records that this node waits for, and that it sends on one request.
+/// Maximum number of outstanding record requests, and of records sent in response to one request.
 const MAX_ASKED: usize = 256;
 
-/// Updates to announce by notices, and records that this node asked for.
+/// The updates to announce with notices, and this node's outstanding record requests.
 #[derive(Debug)]
 pub(in crate::membership) struct Lazy {
     pub(in crate::membership) queue: UpdateQueue,
-    /// Whether the packet that is being built carries notices.
+    /// Whether the packet being built should carry notices.
     pub(in crate::membership) due: bool,
-    /// Short names of the requested records, in the order of the times until which no other member is asked.
+    /// The deadline and short name of each outstanding request, sorted by deadline. A record is not requested again
+    /// before its deadline.
     asked: VecDeque<(Instant, u32)>,
 }
 
@@ -43,7 +45,7 @@ impl Lazy {
         Self { queue: UpdateQueue::new(), due: false, asked: VecDeque::new() }
     }
 
-    /// Whether to ask for a record now. If so, nobody else is asked during the next `patience`.
+    /// Whether to request a record now. If so, further requests for it are suppressed for `patience`.
     fn asks(&mut self, stats: &mut Stats, now: Instant, patience: Duration, name: u32) -> bool {
         while self.asked.front().is_some_and(|(until, _)| *until <= now) {
             self.asked.pop_front();
@@ -89,12 +91,13 @@ impl<P: Peer> Membership<P> {
         for Notice { name, incarnation } in notices.iter() {
             let known = cx.table.find_short(name, from.addr);
             match known {
-                // Another member announced this update, too: count that as one of our own transmissions, as in `hear`.
+                // Another member is announcing the same update, so count that as one of this node's transmissions, as
+                // `hear` does.
                 Some(index) if cx.table.row(index).incarnation == incarnation && self.lazy.queue.contains(index) => {
                     self.lazy.queue.sent(index, told_enough(cx, index));
                 }
                 Some(index) if cx.table.row(index).incarnation >= incarnation => {}
-                // A table that is full of live members would refuse the record.
+                // The table is full of live members, so the record would be rejected.
                 None if cx.table.live().len() >= cx.config.membership.max_members => {}
                 _ if self.lazy.asks(cx.stats, cx.now, cx.config.membership.sync_pause() / 2, name) => {
                     lacking.push(name);
@@ -137,8 +140,8 @@ impl<P: Peer> Membership<P> {
         });
     }
 
-    /// Counts a full transmission of an update. After the last one the update is announced by notices, unless it says
-    /// that a member failed or left.
+    /// Counts one full transmission of an update. After the last one, the update is announced with notices, unless it
+    /// reports a failure or departure.
     pub(in crate::membership) fn told(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
         self.updates.sent(index, self.transmissions(cx, index));
         let claimed = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());

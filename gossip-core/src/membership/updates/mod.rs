@@ -1,4 +1,5 @@
-//! Updates of the member table: how records are merged, signed, spread by gossip, and repaired. Start with [`apply`].
+//! Member table updates: merging, signing and gossiping records, and repairing the table with anti-entropy. Start with
+//! [`apply`].
 
 pub(super) mod apply;
 pub(super) mod lazy;

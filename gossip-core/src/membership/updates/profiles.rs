@@ -1,4 +1,5 @@
-//! Profiles of members: metadata, hints and zone. Records carry only their version, and members ask for the content.
+//! Fetches and serves member *profiles*: metadata, transport hints and zone. Gossiped records carry only the profile's
+//! version, and members request the content when their copy is stale.
 
 use alloc::boxed::Box;
 use core::ops::Bound;
@@ -19,39 +20,41 @@ use crate::random::Rng;
 use crate::relay::{Advert, Signal};
 use crate::wire::{self, Item as _, List, Writer, tag};
 
-/// Maximum number of profiles requested in one packet. Members up to 0.1.4 answer for the first four.
+/// Maximum number of profiles requested in one packet. Versions up to 0.1.4 return only the first four.
 const MAX_ASKED: usize = 20;
-/// Each this many missing profiles add a request to a round of gossip, up to [`MAX_REQUESTS`].
+/// A gossip round sends one request per this many missing profiles, up to [`MAX_REQUESTS`].
 const MISSING_PER_REQUEST: usize = 64;
 const MAX_REQUESTS: usize = 16;
-/// Number of rounds without a new profile after which the contact is asked.
+/// Number of rounds without progress after which profiles are requested from the contact.
 const SILENT_ROUNDS: u8 = 5;
-/// Number of such rounds after which the requests slow down. The only member with a profile may lag, or be down.
+/// Number of rounds without progress after which requests slow down, because the only member with a profile may be slow
+/// or down.
 const FAST_ROUNDS: u8 = 50;
 
-/// Bytes of a packet with one profile: the header, the section's tag and length, the member's id, and the lengths of
-/// metadata and zone.
+/// The fixed overhead of a packet with one profile: the packet header, the section's tag and length, the member's id,
+/// and the lengths of the metadata and zone.
 const PROFILE_OVERHEAD: usize = 9 + 3 + 16 + 3;
-/// Bytes that the signature of a profile adds.
+/// The additional overhead of a signed profile, in bytes.
 const SIGNATURE_OVERHEAD: usize = 64 + 4;
 
-/// Members whose profile is older than their record says.
+/// Tracks the members whose stored profile is older than the version in their record.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Profiles {
     wanted: BTreeSet<MemberIndex>,
     /// Last member of the previous request. The next request continues after it.
     turn: Option<MemberIndex>,
-    /// The member that let this node in last. A transport that dials by hints may reach no other one yet.
+    /// The contact through which this node last joined. A transport that needs hints to dial may be unable to reach any
+    /// other member yet.
     pub(in crate::membership) contact: Option<MemberIndex>,
-    /// Number of rounds until the contact is asked, and whether its answer is awaited.
+    /// Number of rounds until the contact is asked, and whether its response is pending.
     patience: Option<u8>,
     awaits_contact: bool,
-    /// Number of rounds since a profile has last arrived, or become stale.
+    /// Number of rounds since a profile last arrived or became stale.
     fruitless_rounds: u8,
 }
 
 impl Profiles {
-    /// Replaces this node's own profile. Metadata or hints that are `None` are kept.
+    /// Replaces this node's own profile. Passing `None` leaves the metadata or hints unchanged.
     pub(in crate::membership) fn set_own<P: Peer>(
         table: &mut Table<P>,
         version: u64,
@@ -86,7 +89,7 @@ impl Profiles {
         self.fruitless_rounds = 0;
     }
 
-    /// Whether the requests have long been in vain.
+    /// Whether requests have made no progress for a long time.
     pub(in crate::membership) fn is_stalled(&self) -> bool {
         self.fruitless_rounds >= FAST_ROUNDS
     }
@@ -95,12 +98,12 @@ impl Profiles {
         self.wanted.remove(&index);
     }
 
-    /// Number of requests for one round of gossip. They go to different members.
+    /// Returns the number of requests to send in one gossip round. They go to different members.
     pub(in crate::membership) fn requests(&self) -> usize {
         self.wanted.len().div_ceil(MISSING_PER_REQUEST).min(MAX_REQUESTS)
     }
 
-    /// Counts a round of gossip. Returns the contact if the others have been silent for too long.
+    /// Starts a gossip round. Returns the contact if the other members have not supplied a profile for too long.
     pub(in crate::membership) fn begin_round<P: Peer>(&mut self, table: &Table<P>) -> Option<MemberIndex> {
         let left = self.patience.take().unwrap_or(SILENT_ROUNDS);
         if self.wanted.is_empty() {
@@ -112,7 +115,8 @@ impl Profiles {
         self.contact.filter(|contact| left == 0 && table.live_row(*contact).is_some())
     }
 
-    /// Notes a new profile. The contact is asked again once it has answered, so it sets the pace.
+    /// Records that a profile has arrived. If the contact was asked and has responded, it is asked again in the next
+    /// round, so its responses pace the requests.
     fn came(&mut self, from: Option<MemberIndex>) {
         self.fruitless_rounds = 0;
         if from == self.contact && core::mem::take(&mut self.awaits_contact) {
@@ -122,7 +126,8 @@ impl Profiles {
         }
     }
 
-    /// Returns the members whose profiles to request, and the peer to ask: `contact`, one of them, or a random member.
+    /// Returns the peer to ask and the members whose profiles to request. The peer is `contact` if given, and otherwise
+    /// one of those members or a random one.
     pub(in crate::membership) fn request<P: Peer>(
         &mut self,
         table: &Table<P>,
@@ -211,7 +216,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Returns how much metadata fits into a packet of `len` bytes, beside the rest of a member's profile.
+    /// Returns how many bytes of metadata fit in a packet of `len` bytes, together with the rest of the member's
+    /// profile.
     pub(in crate::membership) fn room_for_metadata(
         &self,
         cx: &Cx<'_, P>,

@@ -1,5 +1,5 @@
-//! The queue of updates to spread. The update sent least often goes first. Each change takes constant time, and the
-//! size of the table bounds the memory.
+//! The queue of membership updates to gossip, ordered by fewest transmissions. Every operation takes constant time, and
+//! memory is bounded by the size of the member table.
 
 use alloc::vec::Vec;
 
@@ -16,7 +16,7 @@ const LEVELS: usize = MAX_TRANSMISSIONS as usize;
 struct Link {
     previous: u32,
     next: u32,
-    /// Number of transmissions so far; [`MAX_TRANSMISSIONS`] if the update is not queued.
+    /// Number of transmissions so far, or [`MAX_TRANSMISSIONS`] if the update is not queued.
     sent: u8,
 }
 
@@ -27,17 +27,17 @@ struct Level {
     len: u32,
 }
 
-/// Queued members, in one list for each number of transmissions.
+/// The queued members, in one doubly linked list per transmission count.
 #[derive(Debug)]
 pub(in crate::membership) struct UpdateQueue {
     links: Vec<Link>,
     levels: [Level; LEVELS],
     len: usize,
-    /// Highest number of updates ever queued.
+    /// The queue's high-water mark.
     peak: usize,
 }
 
-/// State of a walk over the queue for one packet. No update comes up twice in it.
+/// A cursor for filling one packet from the queue. It returns each update at most once.
 #[derive(Debug)]
 pub(in crate::membership) struct Cursor {
     level: usize,
@@ -61,7 +61,7 @@ impl UpdateQueue {
         self.links.get(index.0 as usize).is_some_and(|link| link.sent < MAX_TRANSMISSIONS)
     }
 
-    /// Queues the member's row as an update that has not been sent yet.
+    /// Queues the member's row, resetting its transmission count.
     pub(super) fn put(&mut self, index: MemberIndex) {
         let absent = Link { previous: NONE, next: NONE, sent: MAX_TRANSMISSIONS };
         while self.links.len() <= index.0 as usize {
@@ -89,12 +89,13 @@ impl UpdateQueue {
         self.len -= 1;
     }
 
-    /// Begins a walk over the queued updates, least sent first.
+    /// Returns a cursor over the queued updates, starting with the least transmitted.
     pub(in crate::membership) fn cursor(&self) -> Cursor {
         Cursor { level: 0, left: self.levels.map(|level| level.len) }
     }
 
-    /// Returns the next update of the walk. Report it as [`Self::sent`] before the next call.
+    /// Returns the cursor's next update. The caller must pass it to [`Self::sent`] or remove it before calling this
+    /// again.
     pub(in crate::membership) fn next(&self, cursor: &mut Cursor) -> Option<MemberIndex> {
         while *cursor.left.get(cursor.level)? == 0 {
             cursor.level += 1;
@@ -103,7 +104,7 @@ impl UpdateQueue {
         Some(MemberIndex(self.levels[cursor.level].head))
     }
 
-    /// Counts a transmission of the update, and removes it after `limit` of them.
+    /// Counts a transmission of the update, and dequeues it after `limit` transmissions.
     pub(in crate::membership) fn sent(&mut self, index: MemberIndex, limit: u8) {
         let sent = self.links[index.0 as usize].sent + 1;
         self.remove(index);

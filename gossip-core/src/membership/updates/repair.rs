@@ -1,7 +1,7 @@
-//! Anti-entropy of the member table, for updates that gossip missed. Two members whose fingerprints differ find the
-//! buckets that differ, and exchange their records.
+//! Anti-entropy for the member table, which repairs the updates that gossip missed. Two members with different
+//! fingerprints compare per-bucket checksums, and exchange the records in the buckets that differ.
 //!
-//! Packets may be lost. No state of a conversation is kept, so a lost packet costs one more round.
+//! The exchange is stateless, so a lost packet only costs one more round.
 
 use core::time::Duration;
 
@@ -17,28 +17,28 @@ use crate::time::Instant;
 use crate::wire::membership::{Section, TableDigest, TablePage};
 use crate::wire::{NoSpace, Writer, tag};
 
-/// Maximum number of runs of differing buckets answered at a time, and of packets for each run.
+/// Maximum number of ranges of differing buckets sent in response to a digest, and of packets per range.
 const MAX_RUNS: usize = 4;
 const PAGES_PER_RUN: u8 = 2;
-/// A digest comes from a joiner if this node knows more members than this for each of its buckets.
+/// A digest is assumed to come from a joiner if this node has more than this many members per bucket of the digest.
 const JOINERS_BUCKET: usize = 64;
-/// Number of times that a joiner asks for missing members, before it relies on fingerprints that differ.
+/// Maximum number of catch-up requests by a joiner, after which it relies on fingerprint mismatches.
 const CATCH_UP_TRIES: u8 = 24;
-/// Number of records, about two datagrams' worth, above which a transfer may take the stream lane.
+/// Transfers of more than this many records (about two datagrams) may use the stream lane.
 const LARGE: usize = 64;
-/// Maximum number of members that get a part of the table in a period. In a cluster that just forms, everybody asks the
-/// few members that are known already, and their uplinks have to carry answers to probes, too.
+/// Maximum number of table transfers served per period. While a cluster is forming, all joiners ask the few members
+/// that they know, whose uplinks must still have capacity for acks.
 const MAX_SERVED: u32 = 5;
 const PERIOD: Duration = Duration::from_millis(250);
-/// Number of records at which the answer to a page ends.
+/// The response to a page stops growing once it has this many records.
 const MAX_CORRECTIONS: usize = 128;
 
-/// Number of comparisons without a change of the table after which the pause between two doubles, and how often it does.
-/// The tables may differ for good, as when one of them is full.
+/// Number of comparisons without a table change before exponential backoff starts, and the maximum number of doublings.
+/// Tables can differ permanently, for example if one of them is full.
 const BRISK_COMPARISONS: u8 = 8;
 const MAX_DOUBLINGS: u8 = 7;
 
-/// A part of the table to send.
+/// A range of the table that is queued for sending.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PageIntent {
     pub(in crate::membership) first: u32,
@@ -48,21 +48,21 @@ pub(crate) struct PageIntent {
     pub(in crate::membership) pages: u8,
 }
 
-/// The peer to compare the table with next, and the time.
+/// The anti-entropy schedule: the next peer to compare tables with, and when.
 #[derive(Debug)]
 pub(in crate::membership) struct Repair<P> {
     with: Option<P>,
     at: Option<Instant>,
     last: Instant,
-    /// Number of live members that a contact knew, and how often members are still asked for the missing ones.
+    /// The number of live members that the contact reported, and the remaining number of catch-up requests.
     expected: usize,
     tries: u8,
     told: Instant,
     pages: u16,
-    /// Number of comparisons since the table last changed, and its fingerprint then.
+    /// Number of comparisons since the table last changed, and the fingerprint after that change.
     fruitless: u8,
     fingerprint: u32,
-    /// Number of members served in the period that began then.
+    /// The start of the current rate limit period, and the number of transfers requested in it.
     served: (Instant, u32),
 }
 
@@ -86,8 +86,8 @@ impl<P: Peer> Repair<P> {
         self.at
     }
 
-    /// Schedules a comparison with a peer whose fingerprint differs. It takes place soon, at a random time: usually the
-    /// missing updates are still on their way, and both ends would ask at once.
+    /// Schedules a comparison with a peer whose fingerprint differs. A short random delay lets updates that are still
+    /// in flight arrive, and keeps both sides from starting simultaneously.
     pub(in crate::membership) fn mismatch(&mut self, cx: &mut Cx<'_, P>, peer: &P) {
         let interval = cx.config.membership.sync_pause();
         let has_changed = core::mem::replace(&mut self.fingerprint, cx.table.fingerprint()) != self.fingerprint;
@@ -107,18 +107,18 @@ impl<P: Peer> Repair<P> {
         self.fruitless > BRISK_COMPARISONS
     }
 
-    /// Lengthens a pause while comparisons bring nothing.
+    /// Applies exponential backoff to `pause` while comparisons make no progress.
     fn back_off(&self, pause: Duration) -> Duration {
         backoff(pause, self.fruitless.saturating_sub(BRISK_COMPARISONS), MAX_DOUBLINGS)
     }
 
-    /// Ends the backoff, because a comparison has shown a difference that further ones will mend.
+    /// Resets the backoff, because a comparison has found a difference that further ones will resolve.
     pub(in crate::membership) fn expect_progress(&mut self) {
         self.fruitless = 0;
     }
 
-    /// Begins to ask random members for missing ones, soon and often, after a contact with `expected` members let this
-    /// node in. So the contact need not send the whole table to each joiner.
+    /// Starts fetching missing members from random peers at short intervals, after joining through a contact with
+    /// `expected` members. This saves the contact from sending its whole table to every joiner.
     pub(in crate::membership) fn catch_up(&mut self, now: Instant, config: &MembershipConfig, expected: usize) {
         (self.expected, self.tries) = (expected, CATCH_UP_TRIES);
         self.at = Some(now + config.sync_pause() / 4);
@@ -137,7 +137,8 @@ impl<P: Peer> Repair<P> {
         table.live().len().max(reported)
     }
 
-    /// Whether to send the latest changes to a peer whose fingerprint differs, because it most likely lacks them.
+    /// Whether the rate limit allows sending the latest changes to a peer whose fingerprint differs, as it is probably
+    /// missing them.
     pub(in crate::membership) fn may_tell_newest(&mut self, now: Instant, interval: Duration) -> bool {
         let may = now.since(self.told) >= self.back_off(interval);
         if may {
@@ -146,7 +147,7 @@ impl<P: Peer> Repair<P> {
         may
     }
 
-    /// Whether another member may get a part of the table. If not, it asks somebody else soon.
+    /// Whether the rate limit allows another table transfer. If not, the requester soon asks another member.
     pub(in crate::membership) fn may_serve(&mut self, now: Instant) -> bool {
         if now >= self.served.0 + PERIOD {
             self.served = (now, 0);
@@ -155,14 +156,14 @@ impl<P: Peer> Repair<P> {
         self.served.1 <= MAX_SERVED
     }
 
-    /// Returns the number of the next page. Numbers repeat, so a member may have this one from an old page. Its record
-    /// is then left out of this answer, but not of the next.
+    /// Returns the number for the next received page. Numbers wrap around, so a member may still be marked with it from
+    /// an old page. Its record is then omitted from this response, but included in the next.
     fn number_page(&mut self) -> u16 {
         self.pages = self.pages.wrapping_add(1).max(1);
         self.pages
     }
 
-    /// Returns the peer to compare with if it is time, or `Some(None)` for a random one.
+    /// If a comparison is due, returns the peer to compare with, or `Some(None)` for a random one.
     fn due(&mut self, now: Instant, config: &MembershipConfig, live: usize) -> Option<Option<P>> {
         self.at.filter(|at| *at <= now)?;
         self.at = None;
@@ -179,13 +180,13 @@ impl<P: Peer> Repair<P> {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Sends a digest when it is time for one.
+    /// Sends a table digest if one is due.
     pub(in crate::membership) fn repair(&mut self, cx: &mut Cx<'_, P>) {
         let live = cx.table.live().len();
         let was_catching_up = self.repair.is_catching_up();
         let Some(with) = self.repair.due(cx.now, &cx.config.membership, live) else { return };
         if was_catching_up && !self.repair.is_catching_up() {
-            // In a rolling restart the others soon forget who has left.
+            // Ask now, because during a rolling restart the others soon forget which members have left.
             self.ask_about_former_members(cx);
         }
         let partner = || self.random_partner(cx).map(|index| cx.table.row(index).addr.clone());
@@ -195,8 +196,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Picks a member to ask for missing ones. A joiner does not know the relays of members behind NAT yet, so it
-    /// prefers those that have responded to it.
+    /// Picks a peer from which to fetch missing members. A joiner does not know the relays of members behind NAT yet,
+    /// so it prefers members that have responded to it.
     fn random_partner(&self, cx: &mut Cx<'_, P>) -> Option<MemberIndex> {
         let responder = cx.table.paths.connectivity.uses_relays().then(|| self.responders.random(cx.rng)).flatten();
         let responder = responder.filter(|index| cx.table.live_row(*index).is_some());
@@ -235,7 +236,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
         while at < differs.len() && runs < most {
-            // A run ends at the end of the table, where the walk continues at the front.
+            // A range stops at the last bucket, and the scan then wraps around to the first.
             let first = (start + at) % differs.len();
             let len = differs[first..].iter().take(differs.len() - at).take_while(|differs| **differs).count();
             if len > 0 {
@@ -255,7 +256,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Writes as much of a part of the table as fits, and queues the rest.
+    /// Writes as much of a table range as fits, and queues the rest.
     pub(in crate::membership) fn write_page(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -290,7 +291,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Merges a page into the table, and answers with the records that are missing or older there.
+    /// Merges a page into the table, and responds with the records that the sender is missing or has older versions of.
     pub(in crate::membership) fn handle_page(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -305,7 +306,7 @@ impl<P: Peer> Membership<P> {
             let applied = self.apply(cx, &record, false);
             let Some(index) = cx.table.find(record.member.id) else { continue };
             if catching_up && unknown {
-                // Only this node lacked the member, so there is nothing to spread.
+                // Only this node was missing the member, so there is nothing to gossip.
                 self.updates.remove(index);
             }
             if applied == Applied::Older && self.may_correct(cx, from, index) {

@@ -1,5 +1,5 @@
-//! Signatures of members. A node with a key pair keeps the signatures of each record beside its row, and passes them on
-//! with the record.
+//! Stores, creates and verifies the signatures of member records. A node with a key pair keeps each record's signatures
+//! alongside its table row, and forwards them with the record.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -19,19 +19,19 @@ use crate::time::Instant;
 use crate::wire::membership::{Claim, Profile, Record};
 use crate::wire::{ClusterKey, NoSpace, Signature, Signatures, Writer};
 
-/// Maximum number of signatures checked in a second, for packets whose sender is proved and for others: each is about 5 %
-/// of the time of a server's core.
+/// Maximum number of signature verifications per second, applied separately to authenticated and unauthenticated
+/// senders. Each budget is about 5 % of a server core.
 const MAX_CHECKS: u32 = 1000;
-/// Number of wrong signatures after which the statements of a member are ignored. Honest members pass on only what they
-/// have checked.
+/// Number of invalid signatures after which a member is temporarily banned. Honest members forward only what they have
+/// verified.
 const STRIKES: u8 = 3;
-/// Wrong signatures within this time add up. It is also the first time for which a member is ignored. Each further time
-/// is twice as long, up to 64 times.
+/// Invalid signatures less than this far apart accumulate. It is also the duration of the first ban, which doubles with
+/// each further ban, up to a factor of 64.
 const SILENCE: Duration = Duration::from_secs(60);
-/// Maximum number of members with wrong signatures remembered. At the limit the oldest is forgotten.
+/// Maximum number of offenders tracked. At the limit, the oldest is evicted.
 const MAX_CONVICTS: usize = 64;
 
-/// The signatures of a node; empty without a key pair.
+/// A node's signing state, which is empty if it has no key pair.
 #[derive(Debug)]
 pub(in crate::membership) struct Signing(pub(in crate::membership) Option<Box<Signer>>);
 
@@ -39,22 +39,22 @@ pub(in crate::membership) struct Signing(pub(in crate::membership) Option<Box<Si
 pub(in crate::membership) struct Signer {
     pub(in crate::membership) key: KeyPair,
     roster: Roster,
-    /// Certificates that the allow list takes, and that were checked.
+    /// The verified certificates that the allow list accepts.
     admitted: BTreeMap<NodeId, Signature>,
-    /// The rest of the section SIGNATURES of the packet that is being handled.
+    /// The unread part of the current packet's SIGNATURES section.
     incoming: Vec<u8>,
-    /// The signatures for each row of the member table; `None` for members without a key pair.
+    /// The signatures for each row of the member table, or `None` for members without a key pair.
     rows: Vec<Option<Box<Signed>>>,
-    /// The sender of that packet, if no other member could have made it.
+    /// The sender of the current packet, if it is individually authenticated.
     sender: Option<NodeId>,
-    /// Members that sent wrong signatures.
+    /// The members that have sent invalid signatures.
     convicts: VecDeque<Convict>,
     checks: Checks,
-    /// The highest generation under which this node's key pair was heard to speak.
+    /// The highest generation seen in a record signed with this node's key pair.
     pub(in crate::membership) heard: u64,
 }
 
-/// Numbers of signatures checked in a second.
+/// Counts the signature verifications in the current second.
 #[derive(Debug, Default)]
 struct Checks {
     second: u64,
@@ -64,7 +64,8 @@ struct Checks {
 }
 
 impl Checks {
-    /// Counts a check, if this second has room for it. One member can use up half of the room of proved senders.
+    /// Counts a verification if the rate limit allows it. One member can use at most half of the budget for
+    /// authenticated senders.
     fn take(&mut self, now: Instant, sender: Option<NodeId>) -> bool {
         let second = now.as_micros() / 1_000_000;
         if self.second != second {
@@ -84,23 +85,23 @@ impl Checks {
     }
 }
 
-/// A member that sent wrong signatures.
+/// A member that has sent invalid signatures.
 #[derive(Clone, Copy, Debug)]
 struct Convict {
     id: NodeId,
-    /// Number of wrong signatures, and the time of the last one.
+    /// Number of invalid signatures, and the time of the most recent one.
     strikes: u8,
     at: Instant,
-    /// Number of times that it was ignored, and the end of the last time.
+    /// Number of bans so far, and when the latest one ends.
     times: u32,
     until: Instant,
 }
 
-/// Signatures about a member.
+/// The signatures stored for one member.
 #[derive(Clone, Copy, Debug)]
 struct Signed {
     record: Signatures,
-    /// The claim that was checked last, and its signature.
+    /// The most recent claim with a verified signature, and that signature.
     claimed: Option<(Claim, Signature)>,
     profile: Option<Signature>,
 }
@@ -119,7 +120,7 @@ impl Signing {
         self.write(packet, || self.row(index).map(|row| row.record))
     }
 
-    /// Notes in the packet that a record has no signatures.
+    /// Writes an empty signature list for an unsigned record.
     pub(in crate::membership) fn attach_none(&self, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
         self.write(packet, || None)
     }
@@ -129,12 +130,12 @@ impl Signing {
         self.write(packet, || Some(Signatures { subject: self.row(index)?.profile, ..Signatures::default() }))
     }
 
-    /// Whether to pass on a claim about this member while it is being checked.
+    /// Whether a claim about this member may be forwarded while it is being verified.
     pub(super) fn passes_on(&self, index: MemberIndex) -> bool {
         self.row(index).is_none_or(|row| row.claimed.is_some())
     }
 
-    /// Writes the signatures of a row's record together with the claim that is being checked.
+    /// Writes the signatures of a row's record, including that of the claim being verified.
     pub(super) fn attach_claim(&self, index: MemberIndex, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
         self.write(packet, || {
             self.row(index).map(|row| Signatures { verdict: row.claimed.map(|(_, verdict)| verdict), ..row.record })
@@ -145,7 +146,7 @@ impl Signing {
         self.row(index)?.record.subject.as_ref().map(|subject| &subject.by)
     }
 
-    /// Drops the signature of a verdict. Returns false if the allow list keeps the member from being live again.
+    /// Drops a verdict's signature. Returns false if the allow list prevents the member from becoming live again.
     pub(super) fn withdraw_verdict(&mut self, index: MemberIndex) -> bool {
         let Some(signer) = &mut self.0 else { return true };
         let Some(Some(row)) = signer.rows.get_mut(index.number()) else { return signer.takes_unsigned() };
@@ -166,12 +167,13 @@ impl Signing {
         }
     }
 
-    /// Whether this node may have had a later generation, or an equal one: only its own key pair can prove that.
+    /// Whether to believe that this node once had at least this generation. With a key pair, only its own signature
+    /// proves that.
     pub(in crate::membership) fn has_heard(&self, generation: u64) -> bool {
         self.0.as_ref().is_none_or(|signer| signer.heard >= generation)
     }
 
-    /// Takes the signature of the next profile of the packet.
+    /// Consumes the signature of the packet's next profile.
     pub(in crate::membership) fn next(&mut self) -> Option<Signature> {
         self.0.as_mut()?.next().subject
     }
@@ -192,7 +194,7 @@ impl Signer {
         Self { key, roster, admitted, incoming, rows, sender: None, convicts, checks, heard: 0 }
     }
 
-    /// Replaces the allow list, and looks at the certificates of all members again.
+    /// Replaces the allow list, and re-evaluates the certificates of all members.
     pub(super) fn set_roster(&mut self, hashes: &ClusterKey, table: &Table<impl Peer>, roster: Roster) {
         let passes = |index: &MemberIndex| {
             let (id, pass) = (table.row(*index).member.id, self.rows.get(index.number())?.as_ref()?.record.pass?);
@@ -210,15 +212,15 @@ impl Signer {
         self.roster.takes_passes(id)
     }
 
-    /// Whether the allow list accepts a member, by its line or by a certificate that it has shown.
+    /// Whether the allow list accepts a member, either explicitly or through a certificate that it has presented.
     pub(in crate::membership) fn accepts(&self, id: NodeId) -> bool {
         self.roster.admits(id) || self.admitted.contains_key(&id)
     }
 
-    /// Like [`Self::accepts`], but also looks at a new pass.
+    /// Like [`Self::accepts`], but first verifies and stores a new certificate.
     pub(super) fn admits(&mut self, cx: &mut Cx<'_, impl Peer>, id: NodeId, pass: Option<Signature>) -> bool {
         let new = pass.filter(|pass| {
-            // Others pass it on without a look at it, so a wrong one convicts nobody.
+            // Members forward certificates without verifying them, so an invalid one does not count against the sender.
             self.admitted.get(&id) != Some(pass)
                 && self.roster.takes_pass(id, id_of(&pass.by))
                 && self.may_check(cx.now, cx.stats)
@@ -230,13 +232,14 @@ impl Signer {
         self.accepts(id)
     }
 
-    /// The checked pass of a member. No statement covers the pass beside it, so anybody can leave that out or change it.
+    /// Returns a member's verified certificate. A record's signature does not cover the accompanying certificate, so
+    /// anyone could omit or alter that one.
     pub(super) fn pass(&self, id: NodeId) -> Option<Signature> {
         self.admitted.get(&id).copied()
     }
 
-    /// Remembers a member with a certificate. Those that are in the table no more are forgotten at twice the number of
-    /// members that it holds. They show their passes again if they come back.
+    /// Stores a member's certificate. At twice the table's capacity, the certificates of members that are no longer in
+    /// the table are evicted. Those members present them again if they return.
     fn admit(&mut self, table: &Table<impl Peer>, max_members: usize, id: NodeId, pass: Signature) {
         if self.admitted.len() / 2 >= max_members {
             self.admitted.retain(|id, _| table.find(*id).is_some());
@@ -244,14 +247,14 @@ impl Signer {
         self.admitted.insert(id, pass);
     }
 
-    /// Begins a packet with this body of the section SIGNATURES.
+    /// Starts processing a packet whose SIGNATURES section has this body.
     pub(in crate::membership) fn begin(&mut self, signatures: &[u8], sender: Option<NodeId>) {
         self.sender = sender;
         self.incoming.clear();
         self.incoming.extend_from_slice(signatures);
     }
 
-    /// Takes the signatures of the next record or profile of the packet.
+    /// Consumes the signatures of the packet's next record or profile.
     pub(in crate::membership) fn next(&mut self) -> Signatures {
         let mut rest = &self.incoming[..];
         let signatures = Signatures::take(&mut rest);
@@ -264,7 +267,7 @@ impl Signer {
         self.rows.get(index.number()).is_some_and(Option::is_some)
     }
 
-    /// Whether a record is about the statement in a row, unchanged and with the signature that was checked.
+    /// Whether a record matches the row apart from its claim, and has the subject signature that was already verified.
     pub(in crate::membership) fn knows<P: Peer>(
         &self,
         table: &Table<P>,
@@ -276,7 +279,7 @@ impl Signer {
         kept == signatures.subject && *record == Record { claim: record.claim, ..table.record(index) }
     }
 
-    /// Keeps the signatures of a record that was entered into the table.
+    /// Stores the signatures of a record that has been applied to the table.
     pub(in crate::membership) fn keep(&mut self, index: MemberIndex, record: Signatures) {
         if self.rows.len() <= index.number() {
             self.rows.resize(index.number() + 1, None);
@@ -288,7 +291,7 @@ impl Signer {
         }
     }
 
-    /// Keeps the signature of a claim that is about to be checked.
+    /// Stores the signature of a claim that is about to be verified with pings.
     pub(super) fn keep_claim(&mut self, index: MemberIndex, claimed: Option<(Claim, Signature)>) {
         if let Some(Some(row)) = self.rows.get_mut(index.number()) {
             row.claimed = claimed;
@@ -301,8 +304,8 @@ impl Signer {
         }
     }
 
-    /// Signs the verdict that is about to be entered, unless the member that decided it has signed it. Returns whether
-    /// this node speaks for itself.
+    /// Signs a verdict that is about to be applied, unless its author has already signed it. Returns whether this node
+    /// signed it.
     pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, impl Peer>, index: MemberIndex, claim: Claim) -> bool {
         let Some(Some(row)) = self.rows.get_mut(index.number()) else { return false };
         let given = row.claimed.take().filter(|(signed, _)| *signed == claim).map(|(_, verdict)| verdict);
@@ -320,7 +323,8 @@ impl Signer {
         }
     }
 
-    /// Whether this second has room for one more check. If so, counts it.
+    /// Counts a signature verification, unless the sender is banned or the rate limit is reached. Returns whether it
+    /// may proceed.
     fn may_check(&mut self, now: Instant, stats: &mut Stats) -> bool {
         let ignored = |convict: &Convict| Some(convict.id) == self.sender && now < convict.until;
         if self.convicts.iter().any(ignored) || !self.checks.take(now, self.sender) {
@@ -331,7 +335,7 @@ impl Signer {
         true
     }
 
-    /// Checks a signature, if this second has room for one more check.
+    /// Verifies a signature. Returns false if it is invalid, or if the verification is not allowed.
     pub(super) fn is_right(&mut self, now: Instant, stats: &mut Stats, message: &[u8], signature: &Signature) -> bool {
         if !self.may_check(now, stats) {
             return false;
@@ -344,7 +348,7 @@ impl Signer {
         right
     }
 
-    /// Counts a wrong signature against the sender of the packet.
+    /// Counts an invalid signature against the packet's sender.
     fn convict(&mut self, now: Instant) {
         let Some(id) = self.sender else { return };
         let known = self.convicts.iter().position(|convict| convict.id == id);
@@ -363,14 +367,15 @@ impl Signer {
     }
 }
 
-/// Begins a message to sign. The label keeps members of two clusters apart that have the same key pairs.
+/// Returns the common prefix of signed messages. The hash of the cluster label prevents replay between clusters that
+/// use the same key pairs.
 fn begin(kind: &[u8], key: &ClusterKey, record: &Record<impl Peer>) -> Vec<u8> {
     let Record { member, incarnation, .. } = record;
     let numbers = [member.generation, *incarnation].map(u64::to_be_bytes);
     [kind, &key.body(b"sealed").to_be_bytes(), member.id.as_bytes(), numbers.as_flattened()].concat()
 }
 
-/// The bytes that a member signs about itself.
+/// Returns the message that a member signs for its own record.
 pub(in crate::membership) fn statement<P: Peer>(key: &ClusterKey, record: &Record<P>) -> Vec<u8> {
     let mut message = begin(b"gossip/1 statement", key, record);
     message.push(u8::from(record.claim == Claim::Left));
@@ -381,14 +386,14 @@ pub(in crate::membership) fn statement<P: Peer>(key: &ClusterKey, record: &Recor
     message
 }
 
-/// The bytes that a member signs about another one which is down or gone.
+/// Returns the message that a member signs to declare another member down or left.
 pub(in crate::membership) fn verdict(key: &ClusterKey, record: &Record<impl Peer>) -> Vec<u8> {
     let mut message = begin(b"gossip/1 verdict", key, record);
     message.push(u8::from(record.claim == Claim::Left));
     message
 }
 
-/// The bytes that a member signs about its profile.
+/// Returns the message that a member signs for its profile.
 pub(in crate::membership) fn profile(key: &ClusterKey, profile: &Profile<'_>) -> Vec<u8> {
     let Profile { member, version, metadata, hints, zone } = profile;
     let record = Record { member: *member, incarnation: *version, claim: Claim::Alive, addr: 0_u64, profile: 0 };
@@ -426,7 +431,7 @@ mod tests {
             assert_eq!(checked(from + silence - 1, Some("liar"), b"right"), (false, false));
             assert_eq!(checked(from + silence, Some("liar"), b"right"), (true, true));
         }
-        // A packet that any member may have made convicts nobody, but all of them together have a limit.
+        // Unauthenticated packets do not get anyone banned, but they share a rate limit.
         assert_eq!((0..3000).filter(|_| checked(5000, None, b"wrong").1).count(), MAX_CHECKS as usize);
         assert_eq!(checked(5000, Some("honest"), b"right"), (true, true));
     }

@@ -1,4 +1,4 @@
-//! In place of signatures, without the feature `identities`.
+//! A no-op stub of record signing, for builds without the `identities` feature.
 
 use crate::membership::table::Table;
 use crate::membership::table::row::MemberIndex;

@@ -1,4 +1,5 @@
-//! How updates about members spread: this node's own statements, the queue, and the number of transmissions.
+//! Gossips membership updates: publishes this node's own records, queues changed rows, and determines how often each is
+//! retransmitted.
 
 use gossip_collections::SmallVec;
 
@@ -13,14 +14,14 @@ use crate::protocol::{Cx, Source, Target};
 use crate::wire::membership::{Claim, Record};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Number of full transmissions of an update. After that notices announce it, unless a member failed, left or came
-/// back.
+/// Number of full transmissions of an ordinary update, after which it is announced with notices. Failures, departures
+/// and recoveries get more.
 const EAGER: u8 = 1;
-/// Number of queued updates above which notices also announce that a member came back, as after a partition.
+/// If more updates than this are queued, as after a partition, recoveries are also announced with notices.
 const FEW: usize = 8;
 
 impl<P: Peer> Membership<P> {
-    /// Publishes a new statement of this node under its next incarnation.
+    /// Applies `change` to this node's record, and publishes it with the next incarnation.
     pub(in crate::membership) fn restate(&mut self, cx: &mut Cx<'_, P>, change: impl FnOnce(&mut Record<P>)) {
         let mut record = cx.table.record(ME);
         record.member = *cx.me;
@@ -53,8 +54,8 @@ impl<P: Peer> Membership<P> {
         self.gossip_at = Some(cx.now.max(self.last_gossip_at + interval));
     }
 
-    /// Number of full transmissions of an update: about 4 log10 N if a member failed, left or came back
-    /// (memberlist's RetransmitMult), else [`EAGER`].
+    /// Returns the number of full transmissions for an update: about 4 log10 N for a failure, departure or recovery
+    /// (memberlist's RetransmitMult), and [`EAGER`] otherwise.
     pub(super) fn transmissions(&self, cx: &Cx<'_, P>, index: MemberIndex) -> u8 {
         let live = cx.table.live().len().max(1);
         let full = (live.ilog2() + 3).min(u32::from(MAX_TRANSMISSIONS) - 1) as u8;
@@ -65,9 +66,8 @@ impl<P: Peer> Membership<P> {
         if urgent { full } else { EAGER }
     }
 
-    /// Handles a record that arrived as an update. If the same alive record is queued here, that counts as one of our
-    /// own transmissions (the feedback of Demers et al., PODC 1987 §1.4). Reports of failures and departures do not
-    /// count this way.
+    /// Handles a gossiped record. If the same alive record is queued locally, receiving it counts as one of this node's
+    /// transmissions (feedback in Demers et al., PODC 1987 §1.4). This does not apply to failures and departures.
     pub(in crate::membership) fn hear(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, record: &Record<P>) {
         let goodbye = record.claim == Claim::Left
             && record.member == from.sender
@@ -81,7 +81,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Writes the record to spread about a member. A verdict that is still being checked is passed on, too.
+    /// Writes the record to gossip for a member. If a claim against it is still being verified, the claim is written
+    /// instead.
     pub(in crate::membership) fn write_news(
         &self,
         table: &Table<P>,
@@ -107,7 +108,7 @@ impl<P: Peer> Membership<P> {
         self.signing.attach(index, packet)
     }
 
-    /// Writes members' records as one section. Returns how many fitted.
+    /// Writes the members' records as one section, and returns how many fit.
     pub(in crate::membership) fn write_records(
         &self,
         cx: &Cx<'_, P>,

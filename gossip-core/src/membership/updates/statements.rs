@@ -1,7 +1,8 @@
-//! Records with signatures. A member alone says where it is and that it leaves. That it is down, or gone without a word,
-//! is said by others in their own names, and each member asks it before it believes that.
+//! Validates signed member records. Only a member itself can sign its address and its graceful departure. Other members
+//! sign their own claims that it is down or has been removed, and each receiver pings the member before accepting such
+//! a claim.
 //!
-//! A record is compared first. Only signatures that would change the table are checked.
+//! Records are compared with the table first, so that signatures are verified only if they would change it.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -22,13 +23,13 @@ use crate::wire::membership::Section;
 use crate::wire::{self, Signature, Signatures};
 
 impl<P: Peer> Membership<P> {
-    /// Gives this node the key pair that its id follows from.
+    /// Sets the key pair from which this node's id is derived.
     pub(crate) fn set_key_pair(&mut self, cx: &mut Cx<'_, P>, key: KeyPair, roster: Roster) {
         let signer = self.signing.0.insert(Signer::new(key, roster).into());
         signer.sign_own(cx.hashes, cx.table);
     }
 
-    /// Replaces the allow list. Members that the new one does not accept leave the table of this node.
+    /// Replaces the allow list. Members that it no longer accepts are marked as left in the local table.
     pub(crate) fn set_roster(&mut self, cx: &mut Cx<'_, P>, roster: Roster) {
         let Some(signer) = &mut self.signing.0 else { return };
         signer.set_roster(cx.hashes, cx.table, roster);
@@ -44,7 +45,7 @@ impl<P: Peer> Membership<P> {
                 self.checks.close(cx.table, index);
                 self.enter(cx, index, claimed);
             }
-            // Each member has its own allow list, so the others hear nothing.
+            // Each member has its own allow list, so do not gossip the removal.
             self.updates.remove(index);
             self.signing.forget(index);
         }
@@ -56,19 +57,19 @@ impl<P: Peer> Membership<P> {
         self.signing.0.as_ref().map(|signer| signer.key.clone())
     }
 
-    /// Whether the allow list accepts members without a key pair; `None` if this node has none itself.
+    /// Whether the allow list accepts members without a key pair, or `None` if this node has no key pair itself.
     pub(crate) fn takes_unsigned(&self) -> Option<bool> {
         self.signing.0.as_ref().map(|signer| signer.takes_unsigned())
     }
 
-    /// Whether a member signs its statements.
+    /// Whether a member signs its records.
     pub(crate) fn is_signed(&self, index: MemberIndex) -> bool {
         self.signing.0.as_ref().is_some_and(|signer| signer.has(index))
     }
 
-    /// States this node's record anew now and then, while members without a key pair are accepted. They pass records on
-    /// without signatures, so others may have got this node's record from them. All members together repeat about four
-    /// records a second.
+    /// Occasionally republishes this node's record while members without a key pair are accepted. Those members strip
+    /// signatures when they forward records, so others may have only an unsigned copy. The whole cluster republishes
+    /// about four records per second.
     pub(in crate::membership) fn repeat_signature(&mut self, cx: &mut Cx<'_, P>) {
         let repeats = self.takes_unsigned() == Some(true) && self.is_running();
         if repeats && cx.rng.below(1 + cx.table.live().len() / 16) == 0 {
@@ -76,20 +77,20 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// The public key of a member that signs its statements.
+    /// Returns the public key of a member that signs its records.
     pub(crate) fn public_key(&self, index: MemberIndex) -> Option<&[u8; 32]> {
         self.signing.public_key(index)
     }
 
-    /// The secret that this node shares with the member that has a public key.
+    /// Derives the Diffie-Hellman secret shared with the owner of a public key.
     pub(crate) fn agree(&self, public: &[u8; 32]) -> Option<Zeroizing<[u8; 32]>> {
         self.signing.0.as_ref()?.key.agree(public)
     }
 
-    /// Decides how much a packet is worth whose sender has this row, and reads its signatures.
+    /// Determines how far a packet's sender is authenticated, and loads the packet's signatures.
     ///
     /// # Errors
-    /// If the allow list denies the sender.
+    /// Fails if the allow list rejects the sender.
     pub(crate) fn authenticate_sender(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -101,30 +102,31 @@ impl<P: Peer> Membership<P> {
         let Some(signer) = &mut self.signing.0 else { return Ok(proof) };
         signer.begin(packet.signatures(), sender.filter(|_| proof == Proof::Own).map(|sender| sender.id));
         if let Some(sender) = sender.filter(|sender| !signer.accepts(sender.id)) {
-            // A new member shows its pass with its own record.
+            // A new member presents its certificate with its own record.
             let mut rest = packet.signatures();
             let mut passes = core::iter::from_fn(|| (!rest.is_empty()).then(|| Signatures::take(&mut rest).pass));
             if !passes.any(|pass| signer.admits(cx, sender.id, pass)) {
-                // It may show one later. Until then it can ask, and answer questions.
+                // It may present one later. Until then it is limited to requests and responses.
                 return if signer.takes_passes(sender.id) { Ok(Proof::Shared) } else { Err(PacketError::Denied) };
             }
         }
-        // A member that was put out for want of a signature may still show one.
+        // A member that was removed for lacking a signature may still present one.
         let gone = |row: MemberIndex| !cx.table.row(row).status.is_live() && !signer.has(row);
         let put_out = !signer.takes_unsigned() && row.is_some_and(gone);
-        // Any member can name a generation of another one that is not in the table, and has no key of a pair here.
+        // Any member could impersonate a generation that is not in the table, because there is no pairwise key for it.
         let unproved = !signer.takes_unsigned() && row.is_some() && proof == Proof::Fresh;
         Ok(if put_out && proof != Proof::MaybeReplayed || unproved { Proof::Shared } else { proof })
     }
 
-    /// Handles a section of a packet that any member may have made. Questions are answered. Answers count if they show
-    /// that the question arrived, and records and profiles by their signatures.
+    /// Handles a section of a packet that any member could have forged. Requests are answered, responses count if they
+    /// prove that the request was received, and records and profiles count if their signatures are valid.
     pub(crate) fn handle_unproved(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(_) => {
                 self.ask_for_signature(cx, from);
                 self.handle_possible_replay(cx, from, section);
-                // After a split, pings go by the key of the cluster. Without the verdict the sender would stay down.
+                // After a partition, pings use the shared cluster key. The sender must learn of its verdict, or it
+                // would stay down.
                 if self.is_running() && from.row.is_some_and(|row| cx.table.row(row).addr == *from.addr) {
                     self.notify_if_down(cx, from);
                 }
@@ -140,8 +142,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Joins a member that was put out for want of a signature, at most once in `join_timeout`. The answer has its
-    /// signature, if it has a key pair.
+    /// Sends a join request to a member that was removed for lacking a signature, at most once per `join_timeout`. If
+    /// the member has a key pair, the response includes its signature.
     fn ask_for_signature(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let (Some(signer), Some(row)) = (&self.signing.0, from.row) else { return };
         let lacks = !signer.has(row) && signer.accepts(from.sender.id) && cx.table.row(row).addr == *from.addr;
@@ -150,7 +152,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Merges a record into the table, as far as its signatures prove it.
+    /// Merges a record into the table to the extent that its signatures authenticate it.
     pub(super) fn apply_signed(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, first_hand: bool) -> Applied {
         let Some(signer) = &mut self.signing.0 else { return Applied::Known };
         let signatures = signer.next();
@@ -173,7 +175,8 @@ impl<P: Peer> Membership<P> {
         }
         let heard = signed.is_some_and(|index| signer.knows(cx.table, index, record, &signatures));
         let by_itself = signatures.verdict.is_none() && !matches!(record.claim, Claim::Down { .. });
-        // A verdict about a known statement needs no second look at the statement.
+        // If the verdict refers to a record that has already been verified, do not verify the subject's signature
+        // again.
         if (by_itself || !heard) && !self.is_by_subject(cx, record, &signatures) {
             return Applied::Known;
         }
@@ -199,8 +202,8 @@ impl<P: Peer> Membership<P> {
         Applied::Known
     }
 
-    /// Handles a record about this node. Only its own key pair can speak for a later generation, or for another
-    /// address.
+    /// Handles a signed record about this node. A later generation or another address must be signed with its own key
+    /// pair.
     fn apply_signed_to_me(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> Applied {
         let known = cx.table.row(ME);
         let order = compare(cx.table, ME, record);
@@ -215,7 +218,8 @@ impl<P: Peer> Membership<P> {
         if let Some(signer) = &mut self.signing.0 {
             signer.heard = signer.heard.max(record.member.generation);
         }
-        // A node that is alone after a restart may not know the author of its verdict, and cannot learn it while down.
+        // A node that is alone after a restart may not know who declared it down, and cannot learn of that member while
+        // it is considered down.
         let is_alone = heard && cx.table.live().len() == 1 && matches!(record.claim, Claim::Down { .. });
         if by_itself || is_alone || self.is_by_member(cx, record, signatures) {
             self.apply_to_me(cx, record);
@@ -223,7 +227,7 @@ impl<P: Peer> Membership<P> {
         Applied::Known
     }
 
-    /// Follows up on another member's claim that a live member is down or gone.
+    /// Verifies the signature of a claim that a live member is down or has left, and then checks the claim with pings.
     fn weigh_signed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, record: &Record<P>, signatures: &Signatures) {
         if self.is_settled(cx, index) || !self.is_by_member(cx, record, signatures) {
             return;
@@ -236,7 +240,7 @@ impl<P: Peer> Membership<P> {
         self.weigh(cx, index, author, Claimed { claim, member, incarnation });
     }
 
-    /// Whether the subject of a record signed what it says about address, profile and incarnation.
+    /// Whether the record's subject has signed its address, profile version and incarnation.
     fn is_by_subject(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> bool {
         let Some(signer) = &mut self.signing.0 else { return false };
         let own = signatures.subject.filter(|own| id_of(&own.by) == record.member.id);
@@ -249,13 +253,13 @@ impl<P: Peer> Membership<P> {
         signer.is_right(cx.now, cx.stats, &message, &own)
     }
 
-    /// Whether the next record of the packet is signed by this node's own key pair.
+    /// Whether the packet's next record is signed with this node's own key pair.
     pub(in crate::membership) fn is_by_namesake(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
         let Some(signatures) = self.signing.0.as_mut().map(|signer| signer.next()) else { return false };
         record.member.id == cx.me.id && self.is_by_subject(cx, record, &signatures)
     }
 
-    /// Whether a known member signed that the subject of a record is down or gone.
+    /// Whether a known member has signed the claim that the record's subject is down or has left.
     fn is_by_member(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> bool {
         let Some(signer) = &mut self.signing.0 else { return false };
         let Some(verdict) = signatures.verdict else { return signer.takes_unsigned() };
@@ -274,7 +278,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Signs a verdict that is entered into the table in this node's own name, unless another member signed it.
+    /// Signs a verdict in this node's name before it is applied, unless another member has already signed it.
     pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, P>, index: MemberIndex, claimed: Claimed) -> Claimed {
         let Some(signer) = &mut self.signing.0 else { return claimed };
         let own = signer.sign_verdict(cx, index, claimed.claim);
@@ -282,7 +286,7 @@ impl<P: Peer> Membership<P> {
         Claimed { claim, ..claimed }
     }
 
-    /// Checks and stores the signature of a member's profile. Returns whether it is valid, or none is needed.
+    /// Verifies and stores a profile's signature. Returns true if it is valid, or if none is required.
     pub(super) fn verify_profile(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -1,4 +1,4 @@
-//! The look for relays. It also finds out whether this node needs any.
+//! Relay discovery for this node, which also determines whether it is behind NAT and needs relays at all.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -18,7 +18,7 @@ use crate::wire::relay::flag;
 
 /// Number of contacts remembered.
 const CONTACTS: usize = 8;
-/// Number of members tested as relays in one round.
+/// Number of random relay candidates probed in one round.
 const CANDIDATES: usize = 8;
 
 impl<P: Peer> Relay<P> {
@@ -32,15 +32,16 @@ impl<P: Peer> Relay<P> {
             self.ways(cx, row).seen = Some(addr);
         }
         if hidden && self.nat.relays.is_empty() {
-            // A node that has lost its relays joins in each round. Its look has to go on to the rounds with connections.
+            // A node that has lost its relays rejoins in every round. Do not restart discovery, or it would never reach
+            // the rounds that try connections.
             let open = self.nat.look.filter(|_| self.nat.is_hidden);
             (self.nat.look, self.nat.witness) = (open.or(Some((0, cx.now))), Some(row));
             self.wake(cx.now);
         }
     }
 
-    /// Tests the paths to random members, whose echoes tell where they see this node. The silent members cannot tell
-    /// that if they are behind NAT, too.
+    /// Probes random members, whose echoes report this node's observed address. The unresponsive members cannot report
+    /// it if they are behind NAT too.
     pub(in crate::relay) fn ask_for_own_address(&mut self, cx: &mut Cx<'_, P>) {
         if self.nat.is_hidden || self.lossy_rounds(cx) > 0 || cx.now < self.budget.asked_for_address + CHECK_PAUSE {
             return;
@@ -52,7 +53,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Finds out whether this node needs relays, because a member does not seem to reach its own address.
+    /// Starts relay discovery, because `witness` appears unable to reach this node's advertised address.
     pub(in crate::relay) fn doubt_address(&mut self, now: Instant, witness: MemberIndex) {
         if self.nat.look.is_none() {
             let at = now.max(self.nat.calm_until);
@@ -61,7 +62,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Tests members as relays: often while there is none, and then ever more rarely, for nearer ones.
+    /// Runs one round of probing members as relays. Rounds are frequent while there is no relay, and then continue with
+    /// exponential backoff to find closer ones.
     pub(super) fn look(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, round: u32) {
         let nat = &mut self.nat;
         if !nat.is_hidden && round >= DOUBT_ROUNDS {
@@ -82,7 +84,7 @@ impl<P: Peer> Relay<P> {
             candidates.extend(nat.former.iter().filter_map(|(id, _)| table.find(*id)));
             let contacts = table.signals.contacts.iter().filter_map(|(id, _)| table.find(*id));
             candidates.extend(self.favourites.iter().copied().chain(contacts).filter(|_| good < RELAYS));
-            // In a cloud all members may be behind NAT, and still be reached at their observed addresses.
+            // In a cloud, all members may be behind NAT and still be reachable at their observed addresses.
             let takes_hidden = good < RELAYS && round % 2 == 1;
             let is_observed = |row| advert(table, row).is_some_and(|advert| advert.observed::<P>().is_some());
             let is_open = |row| !self.is_hidden(table, row) || takes_hidden && is_observed(row);
@@ -95,7 +97,8 @@ impl<P: Peer> Relay<P> {
         let by_stream = self.nat.is_stream_only || is_lost && round >= DATAGRAM_ROUNDS;
         for row in candidates {
             self.test_addresses(cx, row, flag::KEEP, round >= WITNESS_ROUNDS);
-            // Where datagrams reach some members, only the witness can show that they do not reach all.
+            // If datagrams reach some members, only the member that triggered discovery can show that they do not reach
+            // all.
             let is_needed = !self.nat.is_at_home || self.nat.witness == Some(row) && !self.is_hidden(cx.table, row);
             if by_stream && is_needed && cx.config.transport.stream.is_some() {
                 let addr = Self::outer_address(cx, row);
@@ -109,7 +112,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Notes that this node is reached at its own address, or that it has found nobody who helps.
+    /// Ends discovery, because this node is reachable at its advertised address or has found no relay.
     pub(super) fn stop_looking(&mut self, now: Instant) {
         let publish_at = self.nat.is_hidden.then_some(now);
         self.nat = Nat { calm_until: now + DOUBT_PAUSE, publish_at, ..Nat::new() };

@@ -1,5 +1,6 @@
-//! The relays of a node that others cannot reach at its own address: it is behind NAT, has moved, or has only outgoing
-//! connections. It keeps the two best members that it has found, and keeps its mappings to them open.
+//! Maintains relays for a node that is unreachable at its advertised address because it is behind NAT, has moved, or
+//! can make only outgoing connections. The node uses the two best members that it has found, and sends them keepalives
+//! to hold its NAT mappings open.
 
 mod look;
 
@@ -20,41 +21,42 @@ use crate::protocol::Cx;
 use crate::time::{Instant, earliest};
 use crate::wire::relay::{Path, flag};
 
-/// Interval of the tests that keep a mapping open, and of those that keep a connection open.
+/// The keepalive intervals for NAT mappings and for connections.
 const KEEP: Duration = Duration::from_secs(5);
 const KEEP_STREAM: Duration = Duration::from_secs(20);
-/// Number of unanswered tests after which a relay is not named any more, and after which it is given up.
+/// Number of missed keepalives after which a relay is ranked last, and after which it is dropped.
 const DOUBTED: u8 = 3;
 const LOST: u8 = 7;
-/// How long a replaced relay is kept, for members that have not heard of the change.
+/// How long a replaced relay is kept for members that have not learned of the change yet.
 const GRACE: Duration = Duration::from_secs(20);
-/// Number of rounds before other members than the witness are tested, before connections are, and before a node that
-/// never had a relay gives up.
+/// Number of discovery rounds before other members than the one that triggered it are probed, before connections are
+/// tried, and before a node that has never had a relay gives up.
 const WITNESS_ROUNDS: u32 = 2;
 const DATAGRAM_ROUNDS: u32 = 3;
 const DOUBT_ROUNDS: u32 = 9;
-/// Shortest time between two checks of the relays, and between two looks for a first one.
+/// Minimum interval between health checks of the relays, and between attempts to discover a first relay.
 const CHECK_PAUSE: Duration = Duration::from_millis(500);
 const DOUBT_PAUSE: Duration = Duration::from_secs(3);
-/// Time that a change waits for the next one before the profile has it.
+/// Changes to the relays are batched for this long before they are published in the profile.
 const PUBLISH_DELAY: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
 pub(super) struct Nat<P> {
-    /// The best first.
+    /// The current relays, best first.
     relays: Vec<Kept<P>>,
-    /// Relays that were lost and their addresses, the last one first.
+    /// Lost relays and their addresses, most recent first.
     former: Vec<(NodeId, P)>,
-    /// The next round of the look for relays, and its time.
+    /// The next round of relay discovery, and when it is due.
     look: Option<(u32, Instant)>,
-    /// The member that gave the reason for the first look.
+    /// The member whose inability to reach this node triggered discovery.
     witness: Option<MemberIndex>,
-    /// No look for a first relay begins before this time.
+    /// Discovery of a first relay does not start before this time.
     calm_until: Instant,
-    /// Whether this node has had a relay since it was last seen at its own address.
+    /// Whether this node has had a relay since it was last observed at its advertised address.
     is_hidden: bool,
     is_stream_only: bool,
-    /// Whether a member has answered datagrams in this look, and saw this node at its own address.
+    /// Whether a member has responded to datagrams during this discovery, and observed this node at its advertised
+    /// address.
     is_at_home: bool,
     /// The address that the driver has set, if this node has replaced it with an observed one.
     moved_from: Option<P>,
@@ -65,30 +67,31 @@ pub(super) struct Nat<P> {
 struct Kept<P> {
     row: MemberIndex,
     member: Identity,
-    /// The address at which this node has reached it.
+    /// The address at which this node reaches the relay.
     addr: P,
-    /// The address at which it sees this node.
+    /// This node's address as observed by the relay.
     sees: P,
-    /// The shortest round trip.
+    /// The lowest measured round-trip time.
     rtt: Duration,
     serves: bool,
-    /// Whether it is the contact, which many members have in common.
+    /// Whether the relay is the contact, which many members share.
     is_contact: bool,
-    /// Whether it is behind NAT itself, and may let in only those that it has written to.
+    /// Whether the relay is itself behind NAT, and may accept packets only from addresses that it has sent to.
     is_hidden: bool,
-    /// Whether it has accepted a connection. Then it lets strangers in, and members without UDP can use it.
+    /// Whether the relay has accepted a connection. If so, it is reachable by unknown peers, and members without UDP
+    /// can use it.
     has_stream: bool,
-    /// Whether a test of it has arrived at the address that this node advertises.
+    /// Whether a probe from the relay has arrived at this node's advertised address.
     reaches_own_address: bool,
     misses: u8,
     asked: Instant,
     due: Instant,
     stream_due: Instant,
-    /// When it was last among the best.
+    /// When the relay last ranked among the best.
     wanted: Instant,
 }
 
-/// How well others can reach a relay, the best first.
+/// How reachable a relay is for other members, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Access {
     Connections,
@@ -97,7 +100,7 @@ enum Access {
 }
 
 impl<P> Kept<P> {
-    /// The best relay has the lowest rank.
+    /// Returns the sort key for relays. Lower is better.
     fn rank(&self) -> (bool, bool, Access, bool, Duration) {
         (self.misses >= DOUBTED, !self.serves, self.access(), self.is_contact, self.rtt)
     }
@@ -131,14 +134,15 @@ impl<P: Peer> Nat<P> {
         self.is_hidden
     }
 
-    /// Whether others cannot reach this node at its own address. They can if even the members do that see it elsewhere.
-    /// Only the source of its packets is translated then, as after a join through a load balancer.
+    /// Whether this node is unreachable at its advertised address. It is reachable if even the relays that observe
+    /// another address can reach it there. In that case only its source address is translated, as after joining through
+    /// a load balancer.
     pub(super) fn needs_relays(&self) -> bool {
         let is_reached = !self.relays.is_empty() && self.relays.iter().all(|relay| relay.reaches_own_address);
         self.is_hidden && (!is_reached || self.moved_from.is_some() || self.is_stream_only)
     }
 
-    /// Notes a test that a member has sent to this node's own address.
+    /// Records that a member's probe has arrived at this node's advertised address.
     pub(super) fn tested_at_own_address(&mut self, now: Instant, row: MemberIndex) {
         if let Some(relay) = self.relays.iter_mut().find(|relay| relay.row == row && !relay.reaches_own_address) {
             relay.reaches_own_address = true;
@@ -154,12 +158,12 @@ impl<P: Peer> Nat<P> {
         self.relays.iter().any(|relay| relay.row == row)
     }
 
-    /// Whether a relay was reached at this address.
+    /// Whether one of the relays is reached at this address.
     pub(super) fn has_address(&self, addr: &P) -> bool {
         self.relays.iter().any(|relay| relay.addr == *addr)
     }
 
-    /// The relays to name, the best first.
+    /// Returns the relays to advertise, best first.
     pub(super) fn best(&self) -> impl Iterator<Item = MemberIndex> + '_ {
         let count = if self.needs_relays() { RELAYS } else { 0 };
         self.relays.iter().take(count).filter(|relay| relay.serves).map(|relay| relay.row)
@@ -169,18 +173,19 @@ impl<P: Peer> Nat<P> {
         self.best().next()
     }
 
-    /// The access that a relay should have. If no relay has accepted a connection, this node may have no way to open one.
+    /// Returns the reachability to expect of a good relay. If no relay has accepted a connection, this node may be
+    /// unable to open any.
     fn good_access(&self) -> Access {
         if self.relays.iter().any(|relay| relay.has_stream) { Access::Connections } else { Access::Datagrams }
     }
 
-    /// Whether to keep a new relay on trial. Only a clearly nearer one is worth a new profile.
+    /// Whether to try out a new relay. Only a significantly closer one justifies publishing a new profile.
     fn wants(&self, new: &Kept<P>) -> bool {
         let hoped = (false, !new.serves, self.good_access(), new.is_contact, new.rtt * 3 / 2 + CHECK_PAUSE / 100);
         self.relays.len() < 2 * RELAYS && self.relays.get(RELAYS - 1).is_none_or(|other| hoped < other.rank())
     }
 
-    /// The address at which the best relay sees this node.
+    /// Returns this node's address as observed by the best relay.
     pub(super) fn observed(&self) -> Option<&P> {
         self.relays.first().map(|relay| &relay.sees)
     }
@@ -197,13 +202,13 @@ impl<P: Peer> Relay<P> {
         self.nat.moved_from = None;
     }
 
-    /// The body of the section VIA, if this node is reached through relays: the short name of the best one, or 0.
+    /// Returns the body of the VIA section if this node is reached through relays: the best relay's short name, or 0.
     pub(crate) fn via(&self, table: &Table<P>) -> Option<u32> {
         let first = || self.nat.best().find(|relay| table.live_row(*relay).is_some());
         self.nat.is_hidden.then(|| first().map_or(0, |relay| table.row(relay).short()))
     }
 
-    /// Tests the relays now, because one may have failed, or this node may have another address.
+    /// Probes the relays as soon as possible, because one may have failed or this node's address may have changed.
     pub(super) fn check_relays(&mut self, now: Instant) {
         for relay in &mut self.nat.relays {
             relay.due = relay.due.min(now.max(relay.asked + CHECK_PAUSE));
@@ -213,7 +218,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Does all that is due, and returns the next time for it.
+    /// Runs the due keepalives, discovery rounds and profile updates, and returns the next deadline.
     pub(super) fn keep_relays(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>) -> Option<Instant> {
         if self.nat.look.is_none() && self.nat.publish_at.is_none() {
             return None;
@@ -250,7 +255,7 @@ impl<P: Peer> Relay<P> {
                 return relay.misses > 0 || cx.now.since(relay.wanted) < GRACE.max(KEEP * 2);
             }
             put_first(former, (relay.member.id, relay.addr.clone()), 2 * RELAYS);
-            // It may have restarted, or have declared this node down. Only a join repairs both from behind NAT.
+            // The relay may have restarted or declared this node down. From behind NAT, only a join recovers from both.
             membership.retry_join(cx, &relay.addr);
             (*look, *publish_at) = (Some((WITNESS_ROUNDS, cx.now)), Some(cx.now + PUBLISH_DELAY));
             false
@@ -279,7 +284,7 @@ impl<P: Peer> Relay<P> {
         let (mut addr, lane) = self.leg(cx.table, cx.now, row, Lane::Datagram);
         if self.nat.is_stream_only {
             if !has_stream {
-                // The address in the record of a relay behind NAT accepts no connection.
+                // A relay behind NAT accepts no connections at its advertised address.
                 addr = self.nat.relays[at].addr.clone();
             }
             self.test(cx, row, Way::At(addr.clone(), Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
@@ -291,7 +296,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Handles the echo of a member that is a relay of this node, or could be one.
+    /// Handles an echo from one of this node's relays or from a candidate.
     pub(super) fn relay_answered(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>, path: &Path<P>) {
         let Arrival { row, from, lane, .. } = *arrival;
         let (now, asked) = (cx.now, self.ways(cx, row).asked);
@@ -303,7 +308,8 @@ impl<P: Peer> Relay<P> {
         }
         let was_stream_only = core::mem::replace(&mut nat.is_stream_only, lane == Lane::Stream);
         if lane == Lane::Datagram && path.addr == cx.table.row(ME).addr && nat.moved_from.is_none() {
-            // Members on the same side of a NAT see this, too, so it says little from just anybody.
+            // Members behind the same NAT also observe the advertised address, so trust this only from the relevant
+            // members.
             let is_former = nat.former.iter().any(|(id, _)| *id == member.id);
             let counts = nat.has(row) || nat.witness == Some(row) || is_former;
             nat.relays.retain(|relay| relay.row != row && !was_stream_only);
@@ -315,7 +321,7 @@ impl<P: Peer> Relay<P> {
         }
         let (rtt, serves) = (now.since(asked), path.has(flag::SERVES));
         if let Some(relay) = nat.relays.iter_mut().find(|relay| relay.row == row) {
-            // The echo of a repeated test may belong to an earlier one.
+            // Sample only the first attempt, because the echo of a retry may belong to an earlier probe.
             if relay.misses == 1 {
                 relay.rtt = relay.rtt.min(now.since(relay.asked));
             }
@@ -362,13 +368,15 @@ impl<P: Peer> Relay<P> {
         self.wake(now);
     }
 
-    /// Brings this node's profile up to date. A node that has lost all relays leaves it, since nobody would hear.
+    /// Publishes the current relays in this node's profile. A node that has lost all its relays skips this, because no
+    /// member would receive the update.
     fn publish(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>) {
         let nat = &mut self.nat;
         if nat.is_hidden && nat.relays.is_empty() {
             return;
         }
-        // Private networks use the same addresses, and the protocols tell members apart by theirs.
+        // Different private networks reuse the same addresses, but the protocols require unique ones. On a conflict,
+        // advertise the external address.
         let mut seen = nat.relays.iter().map(|relay| &relay.sees);
         if let Some(free) = seen.find(|addr| cx.table.shares_own_address() && cx.table.find_addr(addr).is_none()) {
             nat.moved_from.get_or_insert_with(|| cx.table.row(ME).addr.clone());
@@ -377,7 +385,7 @@ impl<P: Peer> Relay<P> {
         let (own, old) = Advert::split(cx.table.hints(ME).1);
         let best = nat.best().filter(|row| cx.table.live_row(*row).is_some());
         let names: Vec<u32> = best.map(|row| cx.table.row(row).short()).collect();
-        // Where each relay sees another address, none of them works for a third member.
+        // If each relay observes a different address (symmetric NAT), none of them works for a third member.
         let agree = |addr: &&P| !nat.is_stream_only && nat.relays.iter().all(|relay| relay.sees == **addr);
         let observed = nat.observed().filter(agree);
         let is_same = |old: Advert<'_>| {
@@ -391,7 +399,7 @@ impl<P: Peer> Relay<P> {
         if nat.needs_relays() {
             Advert::write(&mut hints, &names, observed);
         }
-        // Without room in the hints, the section VIA alone tells the relay.
+        // If the hints are too large, the relay is advertised only in the VIA section.
         _ = membership.set_profile(cx, None, Some(&hints));
     }
 }

@@ -1,19 +1,20 @@
-//! The times that decide whether a verdict is tentative, and whether it is fresh.
+//! The state that determines whether a verdict (a declaration that a member is down) is tentative, and whether it is
+//! fresh.
 
 use super::write_off::IdSet;
 use crate::time::Instant;
 
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Minority {
-    /// When this node was last in a minority. The verdicts up to then are tentative.
+    /// When this node was last in a minority. All verdicts up to that time are tentative.
     pub(super) last_at: Option<Instant>,
-    /// When a member last answered after a long silence. A cut may have healed then.
+    /// When a member last responded after a long outage, which may mean that a partition healed.
     pub(super) returned_at: Instant,
     /// The ping number of a recheck is this random number plus the member's row.
     pub(super) first_number: Option<u32>,
     pub(super) majority_since: Option<Instant>,
     pub(in crate::membership) written_off: IdSet,
-    /// The members that this node has first met while it had no majority.
+    /// The members that this node first saw while it had no majority.
     pub(in crate::membership) newcomers: IdSet,
 }
 
@@ -27,11 +28,11 @@ impl Minority {
     }
 }
 
-/// The recheck of one tentative verdict.
+/// The progress of rechecking one tentative verdict.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::membership) struct Recheck {
     pub(super) unanswered_pings: u8,
     pub(super) pinged_at: Instant,
-    /// When a recheck last found the member silent.
+    /// When a recheck last confirmed that the member is unresponsive.
     pub(super) confirmed_at: Instant,
 }

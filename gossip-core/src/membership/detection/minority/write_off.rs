@@ -1,7 +1,8 @@
-//! A member that a majority has seen down for a while is *written off*: it no longer counts towards a minority. Otherwise
-//! the killed members of an autoscaler would outnumber the live ones. It counts again once it returns.
+//! Excludes long-dead members from the cluster size that determines whether this node is in a minority.
 //!
-//! A minority writes off only the members that have joined it. They were never part of the other side.
+//! A member is *written off* once a majority has seen it down for a while, and counts again if it recovers. Otherwise
+//! the members terminated by an autoscaler would eventually outnumber the live ones. A minority writes off only the
+//! members that joined during the partition, because those were never part of the other side.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,11 +13,12 @@ use crate::membership::{Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// For the count of a majority, this takes the place of `membership.forget_after`.
+/// How long a member must be down before it is written off. For majority counting, this replaces
+/// `membership.forget_after`.
 const WRITE_OFF_TIME: Duration = Duration::from_secs(120);
 
 impl<P: Peer> Membership<P> {
-    /// It is called once in a probe interval.
+    /// Writes off the members that have been down for long enough. Called once per probe interval.
     pub(in crate::membership) fn write_off_members(&mut self, cx: &mut Cx<'_, P>) {
         let since = self.has_majority(cx.table).then(|| self.minority.majority_since.unwrap_or(cx.now));
         self.minority.majority_since = since;
@@ -44,7 +46,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Notes a member that is about to get its row.
+    /// Records a member that is about to be added to the table, if it is new and this node has no majority.
     pub(in crate::membership) fn note_newcomer(&mut self, cx: &Cx<'_, P>, id: NodeId) {
         if self.former.get(id).is_none() && !self.has_majority(cx.table) {
             self.minority.newcomers.insert(id);
@@ -52,7 +54,7 @@ impl<P: Peer> Membership<P> {
     }
 }
 
-/// A sorted list of members.
+/// A set of member ids, stored as a sorted vector.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct IdSet(Vec<NodeId>);
 
@@ -65,7 +67,7 @@ impl IdSet {
         self.0.binary_search(&id).is_ok()
     }
 
-    /// Returns whether the member is new.
+    /// Inserts an id, and returns whether it was new.
     pub(in crate::membership) fn insert(&mut self, id: NodeId) -> bool {
         let Err(at) = self.0.binary_search(&id) else { return false };
         self.0.insert(at, id);

@@ -1,5 +1,6 @@
-//! A *roll call* is one paced round of probes through the member table. It begins when many members are silent. The
-//! observers of a member may then be down too, and the schedule would take minutes to find the survivors.
+//! Speeds up failure detection after a mass failure with a *roll call*, which is one paced pass of probes over the
+//! whole member table. Without it, finding the survivors would take minutes, because the failed members' observers may
+//! be down too.
 
 pub(in crate::membership) mod state;
 
@@ -13,21 +14,22 @@ use crate::membership::table::row::{ME, MemberIndex};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// Number of long silent members that starts a roll call.
+/// A roll call starts when this many members have been unresponsive for a long time.
 const MIN_SILENT: usize = 3;
-/// Members that were declared down start it too, if they are one in this many.
+/// A roll call also starts when one in this many members has been declared down.
 const MIN_FAILED_DIVISOR: usize = 4;
-/// Number of steps in a probe interval, and of members that one step probes.
+/// Number of steps per probe interval, and number of members probed in each step.
 const STEPS_PER_INTERVAL: u32 = 8;
 const PROBES_PER_STEP: u32 = 4;
-/// Number of answers that ends a roll call early. Those survivors cover the table with their own roll calls.
+/// A roll call ends early after this many acks, because those survivors cover the table with their own roll calls.
 const ENOUGH_ANSWERS: u8 = 16;
-/// After a silent member has returned, a long silence takes this many times the patience, for this many probe intervals.
+/// After an unresponsive member recovers, the threshold for a long outage is this many suspicion timeouts, for this
+/// many probe intervals.
 const PATIENCES_AFTER_RETURN: u32 = 3;
 const INTERVALS_AFTER_RETURN: u32 = 64;
 
 impl<P: Peer> Membership<P> {
-    /// Starts a roll call if many members have fallen silent since the last one. It is called once in a probe interval.
+    /// Starts a roll call if many members have become unresponsive since the last one. Called once per probe interval.
     pub(in crate::membership) fn consider_roll_call(&mut self, cx: &mut Cx<'_, P>) {
         if self.roll_call.next_step_at.is_some() {
             return;
@@ -47,8 +49,9 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Returns the time after which a member counts as long silent. While silent members return, loss or lag is the
-    /// likely cause. The suspicions of one roll call would then start the next.
+    /// Returns how long a member must be unresponsive to count towards a roll call. The threshold is higher while
+    /// members keep recovering, because loss or latency is then the likely cause, and each roll call's suspicions would
+    /// trigger the next.
     fn long_silence(&self, cx: &Cx<'_, P>) -> Duration {
         let config = &cx.config.membership;
         let lately = cx.now.saturating_sub(config.probe_interval * INTERVALS_AFTER_RETURN);
@@ -65,7 +68,7 @@ impl<P: Peer> Membership<P> {
         self.roll_call.next_step_at = Some(cx.now + step);
 
         let mut probes_left = PROBES_PER_STEP * timing::periods_per_turn(cx, step, STEPS_PER_INTERVAL);
-        // Half of the checks stay free for the schedule and for claims.
+        // Reserve half of the check slots for scheduled probes and for verifying claims.
         while probes_left > 0 && self.checks.iter().len() < MAX_CHECKS / 2 {
             let call = &mut self.roll_call;
             if call.rows_left == 0 || call.answers >= ENOUGH_ANSWERS {

@@ -1,15 +1,15 @@
-//! The progress of a roll call.
+//! The progress of a roll call, which probes the whole member table after a mass failure.
 
 use crate::time::Instant;
 
 #[derive(Debug, Default)]
 pub(in crate::membership) struct RollCall {
-    /// The time of the next step. `None` between roll calls.
+    /// When the next step is due, or `None` if no roll call is running.
     pub(super) next_step_at: Option<Instant>,
     pub(super) next_row: usize,
     pub(super) rows_left: usize,
     pub(super) answers: u8,
-    /// When the last roll call ended. Only later silence starts another one.
+    /// When the last roll call ended. Only failures after this time can trigger another.
     pub(super) ended_at: Instant,
 }
 

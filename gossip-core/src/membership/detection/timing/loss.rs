@@ -1,11 +1,11 @@
-//! Estimates packet loss from the first ping of each probe. Later pings do not count, since their target may be down.
+//! Estimates packet loss from the first ping of each probe. Retries are excluded, because their target may be down.
 
 use core::time::Duration;
 
-/// Statistics of first pings that were not answered in time.
+/// Statistics on first pings that were not acknowledged in time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Loss {
-    /// Smoothed share of unanswered pings, in 1024ths.
+    /// The smoothed loss rate, in units of 1/1024.
     loss_rate: u16,
     samples: u16,
     /// Number of unanswered pings since the last answer.
@@ -15,7 +15,7 @@ pub(crate) struct Loss {
 }
 
 impl Loss {
-    /// Number of pings over which the loss rate is averaged. Until there are that many, all count equally.
+    /// Number of pings in the moving average. Until there are this many samples, all have equal weight.
     const AVERAGING_WINDOW: u16 = 32;
 
     pub(in crate::membership) fn sample(&mut self, answered: bool) {
@@ -26,13 +26,13 @@ impl Loss {
         self.loss_rate = (self.loss_rate - self.loss_rate / self.samples + contribution).min(1024);
     }
 
-    /// Returns how many pings in a row must go unanswered before loss is an unlikely cause. At a loss rate of up to
-    /// one half, such a streak happens by chance about once in 500 times.
+    /// Returns how many consecutive pings must fail before packet loss is an unlikely explanation. At loss rates of up
+    /// to 50 %, such a streak occurs by chance about once in 500 times.
     pub(crate) fn significant_streak(self) -> u32 {
         4 + 24 * u32::from(self.loss_rate) * u32::from(self.loss_rate) / (1024 * 1024)
     }
 
-    /// Whether about one ping in eight or more stays unanswered.
+    /// Whether the loss rate is at least about one in eight.
     #[cfg(feature = "broadcast")]
     pub(crate) fn is_high(self) -> bool {
         self.loss_rate >= 128
@@ -43,19 +43,20 @@ impl Loss {
         self.misses
     }
 
-    /// Whether at most about one ping in twenty stays unanswered.
+    /// Whether the loss rate is at most about one in twenty.
     pub(super) fn is_low(self) -> bool {
         u32::from(self.loss_rate) <= 1024 / u32::from(Self::AVERAGING_WINDOW) * 3 / 2
     }
 
-    /// Whether so many pings in a row stayed unanswered that several members may be gone. If hardly any was missed
-    /// before, one is enough.
+    /// Whether enough consecutive pings have failed to suggest that several members are down. If the loss rate is low,
+    /// one is enough.
     #[cfg(feature = "broadcast")]
     pub(crate) fn is_sign(self) -> bool {
         u32::from(self.streak) >= if self.is_low() { 1 } else { self.significant_streak() / 2 }
     }
 
-    /// Lengthens a timeout, up to threefold, if more than half of the pings are lost. Silence proves less then.
+    /// Extends a timeout by up to a factor of three if the loss rate exceeds 50 %, because missing acks are then weaker
+    /// evidence.
     pub(super) fn stretch(self, timeout: Duration) -> Duration {
         timeout * (1024 + 4 * u32::from(self.loss_rate.saturating_sub(512))) / 1024
     }

@@ -1,5 +1,5 @@
-//! The delay of a peer, as its path does not explain it. A peer that reads late has an [`AckDelay`]. One that pauses has
-//! [`Refutations`]: it has proved alive after a suspicion or a verdict.
+//! Tracks delays that are caused by a peer and not by the network. [`AckDelay`] measures a peer that is slow to read
+//! its packets. [`Refutations`] counts how often a peer has paused for long enough to be suspected or declared down.
 
 use core::time::Duration;
 
@@ -8,30 +8,30 @@ use gossip_collections::backoff;
 use crate::config::SuspicionConfig;
 use crate::time::Instant;
 
-/// The recent refutations of a member. It may be silent for twice as long after each of them,
-/// up to four times. So members that stall or read late are not declared down again and again.
+/// A member's recent refutations. Each doubles its suspicion timeout, up to a factor of four, so that members that
+/// stall or lag are not declared down repeatedly.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::membership) struct Refutations {
     count: u8,
-    /// Whether the application has yet to be told that the member keeps failing and coming back.
+    /// Whether the member is flapping and this has not been reported to the application yet.
     is_flapping_unreported: bool,
     updated_at: Instant,
 }
 
 impl Refutations {
-    /// Number of recent refutations at which a member counts as flapping. No more are counted.
+    /// Number of recent refutations at which a member counts as flapping. The count saturates at this value.
     const FLAPPING_THRESHOLD: u8 = 3;
-    /// Maximum number of times that the allowed silence doubles.
+    /// Maximum number of times that the suspicion timeout doubles.
     const MAX_DOUBLINGS: u8 = 2;
     /// Refutations closer together than this count as one.
     const MERGE_WINDOW: Duration = Duration::from_secs(4);
-    /// Time after which a refutation is forgotten.
+    /// The count decays by one in each interval of this length.
     const FORGET_AFTER: Duration = Duration::from_secs(600);
 
-    /// Notes that the member answered after it had seemed to fail.
+    /// Records that the member responded after it had appeared to fail.
     pub(in crate::membership) fn record(&mut self, now: Instant) {
         if self.count > 0 && now.since(self.updated_at) < Self::MERGE_WINDOW {
-            // The same silence was reported twice.
+            // The same outage was reported twice.
             return;
         }
         let is_flapping_unreported =
@@ -47,7 +47,7 @@ impl Refutations {
         backoff(config.patience, self.recent_count(now), Self::MAX_DOUBLINGS)
     }
 
-    /// Whether the member recently seemed to fail and then answered.
+    /// Whether the member has recently responded after appearing to fail.
     pub(in crate::membership) fn was_refuted(&self, now: Instant) -> bool {
         self.recent_count(now) > 0
     }
@@ -61,12 +61,12 @@ impl Refutations {
         self.recent_count(now) == Self::FLAPPING_THRESHOLD
     }
 
-    /// Whether the member flaps, and the application has been told so.
+    /// Whether the member is flapping, and this has been reported to the application.
     pub(in crate::membership) fn is_reported_as_flapping(&self, now: Instant) -> bool {
         self.is_flapping(now) && !self.is_flapping_unreported
     }
 
-    /// Returns true once after the member has begun to flap.
+    /// Returns true once each time that the member starts flapping.
     pub(in crate::membership) fn take_news(&mut self) -> bool {
         core::mem::take(&mut self.is_flapping_unreported)
     }
@@ -77,8 +77,8 @@ impl Refutations {
     }
 }
 
-/// The delay of a member that reads its packets late, while others answer in time. Probes wait that long for it.
-/// Otherwise each of them would call helpers and observers, for as long as the member lags.
+/// The response delay of a member that is slow to read its packets while others respond promptly. Probes wait this long
+/// for it, because otherwise every probe would escalate to helpers and observers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::membership) struct AckDelay {
     round_trip: Duration,
@@ -86,19 +86,20 @@ pub(in crate::membership) struct AckDelay {
 }
 
 impl AckDelay {
-    /// Time for which a measurement counts.
+    /// How long a measurement remains valid.
     const FORGET_AFTER: Duration = Duration::from_secs(60);
 
     pub(in crate::membership) fn new(now: Instant, round_trip: Duration) -> Self {
         Self { round_trip, measured_at: now }
     }
 
-    /// How long to wait for an ack. Zero if the member is not known to be late.
+    /// Returns how long to wait for an ack, or zero if the member is not known to be slow.
     pub(in crate::membership) fn timeout(&self, now: Instant) -> Duration {
         if now.since(self.measured_at) < Self::FORGET_AFTER { self.round_trip * 9 / 8 } else { Duration::ZERO }
     }
 
-    /// Takes the round trip of another ack. Returns whether the member is still late. One prompt ack ends that.
+    /// Records another ack's round-trip time, and returns whether the member is still slow. A single prompt ack clears
+    /// the delay.
     pub(in crate::membership) fn renew(&mut self, now: Instant, round_trip: Duration) -> bool {
         let is_still_late = !self.timeout(now).is_zero() && round_trip * 2 >= self.round_trip;
         *self = if is_still_late { Self::new(now, round_trip) } else { Self::default() };

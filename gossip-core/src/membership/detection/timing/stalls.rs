@@ -1,4 +1,4 @@
-//! Failure detection after this process has stalled. A stall lengthens each wait, and begins none anew.
+//! Adjusts failure detection after this process has stalled. Pending timeouts are extended by the stall, not restarted.
 
 use gossip_collections::SmallVec;
 
@@ -11,8 +11,8 @@ use crate::relay::Signal;
 use crate::time::Instant;
 
 impl<P: Peer> Membership<P> {
-    /// Begins a turn of the timers that was `due` at some time. After a stall, acks may still wait in the socket. So
-    /// the checks that are due send one more ping, and decide nothing for a grace period.
+    /// Starts processing timers that were scheduled for `due`. After a stall, acks may still be in the socket buffer,
+    /// so the due checks send one more ping and defer their decisions for a grace period.
     pub(crate) fn begin_turn(&mut self, cx: &mut Cx<'_, P>, due: Instant) {
         let grace = cx.config.membership.probe_timeout;
         if !cx.table.paths.own_delay.turns.record(cx.now, due, grace) {

@@ -1,4 +1,4 @@
-//! The bytes from which a node restores its [former members](super).
+//! The on-disk encoding of the [members that a node knew before its restart](super).
 //!
 //! ```text
 //! count 4, (id 16, generation 8, missing since 4, address length 1, address, metadata length 2, metadata)...
@@ -18,13 +18,15 @@ use crate::protocol::Cx;
 use crate::snapshot::{Reader, list, put_addr};
 use crate::time::Instant;
 
-/// Maximum number of members saved, because each change rewrites all of them.
+/// Maximum number of members saved. It is small because every change rewrites the whole list.
 const MAX_SAVED: usize = 256;
-/// Added to "missing since" of a member that is written off. Older versions read the sum as "just now".
+/// Flag in "missing since" for a member that has been written off. Versions up to 0.1.4 interpret the value as "just
+/// now".
 const WRITTEN_OFF: u32 = 1 << 31;
 
 impl<P: Peer> Membership<P> {
-    /// Writes the other members that have not left. In a large cluster, those with the lowest ids are a fair sample.
+    /// Writes the other members that have not left. In a large cluster only the lowest ids are saved, which is an
+    /// unbiased sample.
     pub(crate) fn put_known_members(&self, cx: &Cx<'_, P>, out: &mut Vec<u8>) {
         let rows = cx.table.rows().filter(|row| row.status != Status::Left).map(|row| row.member.id);
         let missing = self.former.iter().filter(|former| former.status == Some(Status::Down));
@@ -42,7 +44,7 @@ impl<P: Peer> Membership<P> {
         });
     }
 
-    /// Restores the members of [`FormerMember::read_all`], without those that have been missing for too long.
+    /// Restores the members decoded by [`FormerMember::read_all`], except those that have been missing for too long.
     pub(crate) fn restore_known_members(&mut self, cx: &Cx<'_, P>, mut members: Vec<FormerMember<P>>) {
         let now = unix_minutes(cx, cx.now);
         members.truncate(MAX_SAVED);
@@ -56,7 +58,7 @@ impl<P: Peer> Membership<P> {
         self.set_former_members(cx, members);
     }
 
-    /// Takes the members that were read from disk.
+    /// Replaces the former members with those read from disk.
     fn set_former_members(&mut self, cx: &Cx<'_, P>, mut members: Vec<FormerMember<P>>) {
         members.retain(|former| cx.table.find(former.member.id).is_none());
         sort_by_key(&mut members, |former| former.member.id);
@@ -104,7 +106,7 @@ impl<P: Peer> FormerMember<P> {
         out.extend_from_slice(&self.metadata);
     }
 
-    /// Reads the bytes of [`Membership::put_known_members`].
+    /// Decodes the output of [`Membership::put_known_members`].
     pub(crate) fn read_all(reader: &mut Reader<'_>) -> Option<Vec<Self>> {
         reader.list(|reader| {
             let member = Identity::new(NodeId::from_bytes(reader.array()?), u64::from_be_bytes(reader.array()?));
@@ -117,7 +119,7 @@ impl<P: Peer> FormerMember<P> {
     }
 }
 
-/// The Unix time of a past moment, in minutes.
+/// Converts a past instant to Unix time in minutes.
 fn unix_minutes<P>(cx: &Cx<'_, P>, at: Instant) -> u32 {
     let seconds = Duration::from_millis(cx.unix_ms()).saturating_sub(cx.now.since(at)).as_secs();
     u32::try_from(seconds / 60).unwrap_or(u32::MAX)

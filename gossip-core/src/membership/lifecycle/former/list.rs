@@ -1,4 +1,4 @@
-//! The former members, sorted by their ids.
+//! The list of members that this node knew before its restart, sorted by id.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -8,29 +8,30 @@ use crate::membership::table::row::Status;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Number of times that this node asks others what has become of the missing members.
+/// Number of times that this node requests the missing members' records from its peers.
 pub(super) const QUESTIONS: u8 = 6;
 
-/// A member of the time before this node's restart.
+/// A member known from before this node's restart.
 #[derive(Debug)]
 pub(crate) struct FormerMember<P> {
     pub(crate) member: Identity,
     pub(crate) addr: P,
     pub(crate) metadata: Box<[u8]>,
-    /// The Unix time in minutes since which the member is missing. It is 0 for a member that was live.
+    /// When the member went missing, in Unix minutes, or 0 if it was live.
     #[cfg_attr(not(feature = "kv"), allow(dead_code, reason = "only the journal has former members"))]
     pub(crate) missing_since: u32,
-    /// `Down` or `Left`. `None` once the table has a row that is not live, and that lacks only the metadata.
+    /// `Down` or `Left`. It becomes `None` once the table has a non-live row for the member, after which this entry
+    /// only supplies the metadata.
     pub(crate) status: Option<Status>,
 }
 
 #[derive(Debug)]
 pub(crate) struct FormerMembers<P> {
     pub(super) members: Vec<FormerMember<P>>,
-    /// Number of members that are down, and that have left.
+    /// Number of entries with the status `Down` and `Left`, respectively.
     pub(super) down: usize,
     pub(super) left: usize,
-    /// When the members are shown. `None` once they are.
+    /// When the members become visible to the application, or `None` if they already are.
     pub(super) shown_at: Option<Instant>,
     pub(super) forgotten_at: Instant,
     pub(super) questions_left: u8,
@@ -41,7 +42,7 @@ impl<P: Peer> FormerMembers<P> {
         Self { members: Vec::new(), down: 0, left: 0, shown_at: None, forgotten_at: Instant::ZERO, questions_left: 0 }
     }
 
-    /// Number of members that were not met again, and are not known to have left.
+    /// Returns the number of members that have not been seen since the restart, and are not known to have left.
     pub(in crate::membership) fn missing(&self) -> usize {
         self.down
     }
@@ -54,7 +55,7 @@ impl<P: Peer> FormerMembers<P> {
         self.members.iter()
     }
 
-    /// Number of members that the table lacks.
+    /// Returns the number of former members that have no row in the table.
     pub(in crate::membership) fn len_without_rows(&self) -> usize {
         self.down + self.left
     }
@@ -70,7 +71,7 @@ impl<P: Peer> FormerMembers<P> {
         }
     }
 
-    /// Notes that the table has a row for a member. Returns whether the member was missing.
+    /// Records that a member now has a row in the table. Returns whether it was missing until now.
     pub(in crate::membership) fn met(&mut self, id: NodeId, status: Status) -> bool {
         let Some(at) = self.position(id) else { return false };
         let was_missing = self.members[at].status == Some(Status::Down);

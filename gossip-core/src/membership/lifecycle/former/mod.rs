@@ -1,8 +1,8 @@
-//! The members that this node knew before its restart. One that it does not meet again within `join_timeout` is shown
-//! as down, until it returns, leaves or is forgotten.
+//! Tracks *former members*: those that this node knew before its restart. One that is not seen within `join_timeout` is
+//! reported as down until it returns, leaves or expires.
 //!
-//! They get no rows in the member table. Their records are old and unsigned, so they must not spread, nor outrank the
-//! records of others. The [address book](crate::membership::address_book) has their addresses.
+//! Former members have no rows in the member table. Their records are stale and unsigned, so they must not be gossiped
+//! or override other records. Their addresses are in the [address book](crate::membership::address_book).
 
 #[cfg(feature = "kv")]
 mod file;
@@ -19,7 +19,7 @@ use crate::wire::membership::{Claim, Record};
 use crate::wire::{Item as _, Writer, tag};
 
 impl<P: Peer> Membership<P> {
-    /// The former members, once they have had their time to turn up.
+    /// Returns the former members once their grace period for reappearing has passed.
     pub(crate) fn shown_former_members(&self) -> Option<&FormerMembers<P>> {
         self.former.shown_at.is_none().then_some(&self.former)
     }
@@ -30,7 +30,7 @@ impl<P: Peer> Membership<P> {
         self.former.len_without_rows() > 0
     }
 
-    /// Asks for, shows or forgets the former members, whichever is due. It is called once in a probe interval.
+    /// Queries, reports or expires the former members, whichever is due. Called once per probe interval.
     pub(in crate::membership) fn review_former_members(&mut self, cx: &mut Cx<'_, P>) {
         if self.former.members.is_empty() {
             return;
@@ -52,8 +52,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Requests the records of the missing members. They may have left while this node was off, and the repair of
-    /// tables covers only live members.
+    /// Requests the missing members' records from a peer. They may have left while this node was offline, and
+    /// anti-entropy covers only live members.
     pub(in crate::membership) fn ask_about_former_members(&mut self, cx: &mut Cx<'_, P>) {
         if self.former.down == 0 || self.former.questions_left == 0 {
             return;
@@ -65,7 +65,7 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, Target::member(cx.table, peer), Intent::RecordRequest(names));
     }
 
-    /// Answers such a request for the former members that have left. `is_requested` takes a short name.
+    /// Responds to a record request with the former members that have left. `is_requested` tests a short name.
     pub(in crate::membership) fn tell_former_left(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -78,14 +78,15 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Marks a former member as left, as the application asks.
+    /// Marks a former member as left at the application's request.
     pub(super) fn force_former_to_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
         self.former.get(id).ok_or(CommandError::UnknownMember)?;
         self.mark_former_as_left(cx, id);
         Ok(())
     }
 
-    /// Takes a live member's word that a former member has left. Nobody may have that member's signature any more.
+    /// Accepts a live member's report that a former member has left. No signature is required, because no member may
+    /// still have it.
     pub(in crate::membership) fn hear_of_former(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -107,7 +108,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Writes the record that a former member has left.
+    /// Writes a record stating that a former member has left.
     pub(in crate::membership) fn write_former_left(&self, id: NodeId, packet: &mut Writer<'_>) {
         let Some(former) = self.former.get(id) else { return };
         let record =
@@ -116,7 +117,7 @@ impl<P: Peer> Membership<P> {
     }
 }
 
-/// Tells the application of a change of a former member.
+/// Emits a membership event for a former member.
 fn report<P: Peer>(cx: &mut Cx<'_, P>, former: &FormerMember<P>, change: MemberChange) {
     let Identity { id, generation } = former.member;
     let event = MemberEvent { id, generation, incarnation: 0, addr: former.addr.clone(), change };
