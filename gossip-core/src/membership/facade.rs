@@ -2,10 +2,10 @@
 
 use core::time::Duration;
 
-use super::lifecycle::former::list::{FormerMember, FormerMembers};
+use super::join_leave::former::list::{FormerMember, FormerMembers};
 use super::name;
 use super::table::Table;
-use super::table::notes::Notes;
+use super::table::member_state::Notes;
 use super::table::row::{ME, MemberIndex, Status, Verdict};
 use crate::identity::NodeId;
 use crate::peer::Peer;

@@ -7,24 +7,24 @@
 //! | module | purpose |
 //! |---|---|
 //! | `route` | selects the next hop for each member, and learns routes from incoming packets |
-//! | `echo` | probes a single path |
+//! | `probe` | probes a single path |
 //! | `search` | searches for a path when a member stops responding |
 //! | `retry` | retries the direct path while a relay is in use |
 //! | `frames` | falls back to fragments when a connection loses frames |
 //! | `nat` | maintains this node's own relays if it is unreachable |
 //! | `advert` | advertises those relays in the profile |
 //! | `queue` | queues and rate-limits relayed packets |
-//! | `pieces` | reassembles fragmented packets |
+//! | `reassembly` | reassembles fragmented packets |
 //!
 //! Failure detection counts only a member's own responses, so a relay cannot mask a crash.
 
 mod advert;
-mod echo;
 mod facade;
 mod frames;
 mod nat;
-mod pieces;
+mod probe;
 mod queue;
+mod reassembly;
 mod retry;
 mod route;
 mod search;
@@ -39,9 +39,9 @@ use core::time::Duration;
 pub(crate) use self::advert::Advert;
 pub use self::facade::Route;
 use self::nat::Nat;
-use self::pieces::Partials;
 use self::queue::{Bucket, Queue};
 pub(crate) use self::queue::{SMALL, Wrapper};
+use self::reassembly::Partials;
 use self::route::Ways;
 pub(crate) use self::route::{Arrival, Way};
 pub(crate) use self::signal::{Signal, Signals};

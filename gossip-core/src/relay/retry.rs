@@ -5,7 +5,7 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use super::Relay;
-use super::echo::echo_delay;
+use super::probe::echo_delay;
 use super::search::{WIDE, WIDE_COST};
 use crate::membership::MemberIndex;
 use crate::peer::Peer;

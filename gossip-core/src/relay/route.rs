@@ -5,8 +5,8 @@ use alloc::boxed::Box;
 use core::time::Duration;
 
 use super::advert::Advert;
-use super::echo::echo_delay;
 use super::frames::StreamTests;
+use super::probe::echo_delay;
 use super::queue::Bucket;
 use super::retry::Retry;
 use super::search::Search;

@@ -6,7 +6,7 @@ use core::time::Duration;
 use gossip_collections::{SmallVec, sort};
 
 use super::Relay;
-use super::echo::echo_delay;
+use super::probe::echo_delay;
 use super::retry::Survey;
 use super::route::Way;
 use crate::lane::Lane;

@@ -11,7 +11,7 @@ use super::AddressBook;
 use super::entry::{AddressSource, Entry, State};
 use super::merging::Merge;
 use crate::membership::Membership;
-use crate::membership::lifecycle::handshakes::Kind;
+use crate::membership::join_leave::handshakes::Kind;
 use crate::membership::table::Table;
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::peer::Peer;

@@ -13,9 +13,9 @@ use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
-use super::allowance::Allowance;
 use super::checks::{Check, Claimed, Stage};
 use super::observers::{self, MAX_RANKED};
+use super::rate_limit::Allowance;
 use super::timing::{self, ack_timeout};
 use crate::config::Safeguard;
 use crate::event::MemberChange;

@@ -6,7 +6,7 @@ pub(super) mod coordinates;
 mod frames;
 #[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
 mod link;
-mod narrow;
+mod mtu;
 mod relayed;
 
 use core::time::Duration;

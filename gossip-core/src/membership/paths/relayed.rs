@@ -3,7 +3,7 @@
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::detection::quorum::Evidence;
-use crate::membership::lifecycle::join::Company;
+use crate::membership::join_leave::join::Company;
 use crate::membership::table::row::{Frames, MemberIndex, Row};
 use crate::membership::{Intent, ME, Membership, Status, Table};
 use crate::peer::Peer;

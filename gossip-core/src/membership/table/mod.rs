@@ -2,9 +2,9 @@
 //! down members for random sampling.
 
 pub(super) mod buckets;
-pub(super) mod draw;
-pub(super) mod notes;
+pub(super) mod member_state;
 pub(super) mod row;
+pub(super) mod sample;
 pub(super) mod selection;
 
 use alloc::boxed::Box;
@@ -14,7 +14,7 @@ use core::time::Duration;
 use gossip_collections::{HashTable, SmallVec};
 
 use self::buckets::{Bucket, LOG_BUCKETS};
-use self::notes::Notes;
+use self::member_state::Notes;
 use self::row::{ME, MemberIndex, NONE, Row};
 use crate::identity::{Identity, NodeId};
 use crate::membership::detection::timing::loss::Loss;

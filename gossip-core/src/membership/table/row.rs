@@ -1,5 +1,5 @@
 //! A member table row, with the fields needed for packet processing and checksums. Other per-member state is in
-//! [`super::notes`].
+//! [`super::member_state`].
 
 use alloc::vec::Vec;
 

@@ -2,8 +2,8 @@
 //! samples uniformly instead, and weights do not affect the choice of observers.
 
 use super::Table;
-use super::draw::Sample;
 use super::row::{ME, MemberIndex};
+use super::sample::Sample;
 use crate::error::CommandError;
 use crate::identity::NodeId;
 use crate::peer::Peer;
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
     use crate::identity::Identity;
     use crate::membership::Status;
-    use crate::membership::table::notes::Profile;
+    use crate::membership::table::member_state::Profile;
     use crate::wire::ClusterKey;
     use crate::wire::membership::{Claim, Record};
 

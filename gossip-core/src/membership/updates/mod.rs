@@ -2,12 +2,12 @@
 //! [`apply`].
 
 pub(super) mod apply;
+pub(super) mod dissemination;
 pub(super) mod lazy;
 pub(super) mod profiles;
 pub(super) mod queue;
 pub(super) mod repair;
+#[cfg(feature = "identities")]
+pub(super) mod signed_records;
 #[cfg_attr(not(feature = "identities"), path = "signing_off.rs")]
 pub(super) mod signing;
-pub(super) mod spread;
-#[cfg(feature = "identities")]
-pub(super) mod statements;

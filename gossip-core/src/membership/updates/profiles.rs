@@ -11,7 +11,7 @@ use crate::explain::explain;
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::table::Table;
-use crate::membership::table::notes::Profile;
+use crate::membership::table::member_state::Profile;
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::membership::{Intent, MAX_HINTS, Membership};
 use crate::peer::Peer;

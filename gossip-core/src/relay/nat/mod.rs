@@ -2,7 +2,7 @@
 //! can make only outgoing connections. The node uses the two best members that it has found, and sends them keepalives
 //! to hold its NAT mappings open.
 
-mod look;
+mod discovery;
 
 use alloc::vec::Vec;
 use core::time::Duration;
