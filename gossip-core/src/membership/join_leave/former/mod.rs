@@ -85,8 +85,8 @@ impl<P: Peer> Membership<P> {
         Ok(())
     }
 
-    /// Accepts a live member's report that a former member has left. No signature is required, because no member may
-    /// still have it.
+    /// Accepts a live member's report that a former member has left. No signature is required, because all members
+    /// may have discarded it.
     pub(in crate::membership) fn hear_of_former(
         &mut self,
         cx: &mut Cx<'_, P>,
