@@ -60,7 +60,7 @@ impl<P: Peer> Membership<P> {
             Section::Ping(ping) => self.answer_ping(cx, from, ping),
             // Every packet from an older generation with this node's id looks like a replay. However, an ack that
             // echoes the number of a pending ping to that node must be fresh.
-            Section::Ack(probe) if self.namesake_answered(cx, from, probe.number) => (),
+            Section::Ack(probe) if self.on_conflict_probe_ack(cx, from, probe.number) => (),
             Section::Join(join) => self.handle_join(cx, from, &join),
             Section::WhoAreYou => self.handle_who_are_you(cx, from),
             _ => cx.stats.ignored_sections += 1,
@@ -73,7 +73,7 @@ impl<P: Peer> Membership<P> {
             self.mark_known_by_sender(cx, from);
         } else if Self::on_uplink_probe_ack(cx, from, probe.number) {
             // The ping measured the queueing delay of this node's uplink.
-        } else if self.goodbye_answered(probe.number) {
+        } else if self.on_goodbye_ack(probe.number) {
             // The ping announced that this node leaves, and the sender now knows that.
         } else if self.on_recheck_ack(cx, from.sender, probe.number) {
             // The ping went to a member that this node declared down while it may itself have been isolated.
@@ -83,7 +83,7 @@ impl<P: Peer> Membership<P> {
             let reply = PingReply { number: requester.request_number, answered: true };
             self.intents.push(cx.stats, Target::to(requester.addr), Intent::PingReply(reply));
         } else {
-            self.namesake_answered(cx, from, probe.number);
+            self.on_conflict_probe_ack(cx, from, probe.number);
         }
         self.compare_tables(cx, from, probe.fingerprint);
     }
@@ -146,7 +146,7 @@ impl<P: Peer> Membership<P> {
 
         // Earlier acks may have suggested that the joiner knows this node's short name. Revert to the full identity.
         self.handle_who_are_you(cx, from);
-        if !self.cookies.proves(cx.now, from.addr, from.sender.id, join.cookie) {
+        if !self.cookies.verify(cx.now, from.addr, from.sender.id, join.cookie) {
             let cookie = self.cookies.make(cx.now, from.addr, from.sender.id);
             self.intents.push(cx.stats, Target::answer(from), Intent::Cookie(cookie));
             return;
@@ -199,7 +199,7 @@ impl<P: Peer> Membership<P> {
 
     /// Handles a contact's cookie by repeating the join request with it.
     pub(super) fn handle_cookie(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, cookie: u64) {
-        if self.is_running() && self.handshakes.takes_cookie(cx.now, &cx.config.membership, from.addr, cookie) {
+        if self.is_running() && self.handshakes.accept_cookie(cx.now, &cx.config.membership, from.addr, cookie) {
             let is_known = from.row.is_some() || self.former.get(from.sender.id).is_some();
             if let Some(handshake) =
                 self.handshakes.get_mut(from.addr).filter(|it| is_known && it.merge == Merge::IfKnown)
@@ -234,7 +234,7 @@ impl<P: Peer> Membership<P> {
         self.mark_known_by_sender(cx, from);
         self.joined_cluster(from);
         self.profiles.contact = cx.table.find(from.sender.id);
-        self.address_book.note_member(cx, from.addr);
+        self.address_book.record_member(cx, from.addr);
         self.joining.restarted.take_if(|addr| addr == from.addr);
         let live = usize::try_from(welcome.live).unwrap_or(usize::MAX);
         self.repair.catch_up(cx.now, &cx.config.membership, live.min(cx.config.membership.max_members));
@@ -278,7 +278,7 @@ impl<P: Peer> Membership<P> {
             self.mark_known_by_sender(cx, from);
         } else {
             self.repair.mismatch(cx, from.addr);
-            if self.repair.may_tell_newest(cx.now, cx.config.membership.gossip_interval) {
+            if self.repair.may_send_newest(cx.now, cx.config.membership.gossip_interval) {
                 self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Notices(cx.table.newest()));
             }
         }
@@ -315,7 +315,7 @@ impl<P: Peer> Membership<P> {
 fn down_sender<P: Peer>(cx: &Cx<'_, P>, from: &Source<'_, P>) -> Option<MemberIndex> {
     from.row.filter(|index| {
         let row = cx.table.row(*index);
-        row.member == from.sender && cx.table.notes(*index).verdict().is_some()
+        row.member == from.sender && cx.table.state(*index).verdict().is_some()
     })
 }
 

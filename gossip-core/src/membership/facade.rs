@@ -5,7 +5,7 @@ use core::time::Duration;
 use super::join_leave::former::list::{FormerMember, FormerMembers};
 use super::name;
 use super::table::Table;
-use super::table::member_state::Notes;
+use super::table::member_state::MemberState;
 use super::table::row::{ME, MemberIndex, Status, Verdict};
 use crate::identity::NodeId;
 use crate::peer::Peer;
@@ -56,7 +56,7 @@ impl<'a, P: Peer> Member<'a, P> {
 
     fn of(table: &'a Table<P>, former: Option<&'a FormerMembers<P>>, index: MemberIndex) -> Self {
         let row = table.row(index);
-        let profile = table.notes(index).profile();
+        let profile = table.state(index).profile();
         let saved_metadata = || Some(&*former?.get(row.member.id)?.metadata);
         Self {
             id: row.member.id,
@@ -150,22 +150,22 @@ impl<'a, P: Peer> Members<'a, P> {
         let (a, b) = (self.table.find(a)?, self.table.find(b)?);
         let measured = match (a, b) {
             _ if a == b => Some(Duration::ZERO),
-            (ME, other) | (other, ME) => self.table.notes(other).rtt.smoothed(),
+            (ME, other) | (other, ME) => self.table.state(other).rtt.smoothed(),
             _ => None,
         };
-        measured.or_else(|| Some(self.table.notes(a).place?.round_trip(self.table.notes(b).place?)))
+        measured.or_else(|| Some(self.table.state(a).coordinate?.round_trip(self.table.state(b).coordinate?)))
     }
 
     /// Returns why a member is down, or was down before it was marked as left. Returns `None` for a member that has not
     /// been seen since this node restarted. Takes constant time.
     pub fn why(&self, id: NodeId) -> Option<&'a Verdict> {
-        self.table.notes(self.table.find(id)?).verdict()
+        self.table.state(self.table.find(id)?).verdict()
     }
 
     /// Returns this node's direct observations of a member. Takes constant time.
     pub fn hearing(&self, id: NodeId) -> Option<Hearing> {
-        let notes = self.table.notes(self.table.find(id)?);
-        Some(Hearing { pinged: notes.heard(self.now), round_trip: notes.rtt.smoothed() })
+        let state = self.table.state(self.table.find(id)?);
+        Some(Hearing { pinged: state.last_ping(self.now), round_trip: state.rtt.smoothed() })
     }
 
     /// Returns a counter that increases whenever the table changes, as a cheap way to detect changes.
@@ -195,13 +195,13 @@ impl<'a, P: Peer> Members<'a, P> {
 
     /// Whether a member has newer metadata than this node has received.
     pub fn awaits_metadata(&self, id: NodeId) -> bool {
-        let notes = self.table.find(id).map(|index| self.table.notes(index));
-        notes.is_some_and(Notes::awaits_profile)
+        let state = self.table.find(id).map(|index| self.table.state(index));
+        state.is_some_and(MemberState::awaits_profile)
     }
 
     /// Whether a member has metadata, but none has been received for its current generation.
     pub(crate) fn awaits_first_metadata(&self, id: NodeId) -> bool {
-        let notes = self.table.find(id).map(|index| self.table.notes(index));
-        notes.is_some_and(|notes| notes.awaits_profile() && notes.held_version() == 0)
+        let state = self.table.find(id).map(|index| self.table.state(index));
+        state.is_some_and(|state| state.awaits_profile() && state.stored_version() == 0)
     }
 }

@@ -23,7 +23,7 @@ pub(crate) enum Intent {
     /// A path MTU probe: a ping padded to the maximum datagram size.
     PathProbe(u32),
     /// A ping that checks for an id conflict, involving either this node or another member.
-    AskNamesake(u32),
+    ConflictProbe(u32),
     /// This node's leave announcement, with a ping to get it acknowledged.
     Goodbye(u32),
     /// An encrypted ping that any generation of an unresponsive member can decrypt, unlike ordinary pings after it has
@@ -66,7 +66,7 @@ impl Urgency for Intent {
             | Self::PingReply(_)
             | Self::Suspicion(_)
             | Self::Veto(_)
-            | Self::AskNamesake(_)
+            | Self::ConflictProbe(_)
             | Self::Goodbye(_)
             | Self::PathProbe(_)
             | Self::WhoAreYou => 0,

@@ -211,7 +211,7 @@ impl<P: Peer> Membership<P> {
     }
 
     pub(crate) fn set_address(&mut self, cx: &mut Cx<'_, P>, addr: P) {
-        self.restate(cx, |record| record.addr = addr);
+        self.republish(cx, |record| record.addr = addr);
     }
 
     /// Replaces this node's metadata, hints or both. `None` leaves a field unchanged. The zone comes from the
@@ -238,7 +238,7 @@ impl<P: Peer> Membership<P> {
             }
         }
         Profiles::set_own(cx.table, version, metadata, hints, &cx.config.membership.zone);
-        self.restate(cx, |record| record.profile = version);
+        self.republish(cx, |record| record.profile = version);
         Ok(())
     }
 
@@ -289,7 +289,7 @@ impl<P: Peer> Membership<P> {
     /// Publishes this node's generation if another protocol has changed it.
     fn publish_changed_generation(&mut self, cx: &mut Cx<'_, P>) {
         if cx.table.row(ME).member != *cx.me {
-            self.restate(cx, |_| ());
+            self.republish(cx, |_| ());
         }
     }
 }
@@ -315,8 +315,8 @@ impl<P: Peer> Protocol<P> for Membership<P> {
             Section::Welcome(welcome) => self.handle_welcome(cx, from, welcome),
             Section::WhoAreYou => self.handle_who_are_you(cx, from),
             Section::Updates(records) => records.iter().for_each(|record| {
-                self.hear(cx, from, &record);
-                self.hear_of_former(cx, from, &record);
+                self.handle_update(cx, from, &record);
+                self.handle_former_update(cx, from, &record);
                 self.refute_by_stream(cx, from, &record);
             }),
             Section::TableDigest(digest) => self.handle_digest(cx, from, digest),
@@ -337,14 +337,14 @@ impl<P: Peer> Protocol<P> for Membership<P> {
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
         // Run this first, so that a leave announcement that is due is sent now.
-        self.go_on_leaving(cx);
+        self.advance_leave(cx);
         self.handle_timers(cx);
     }
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, from: Option<&Source<'_, P>>) {
         self.publish_changed_generation(cx);
         if from.is_some() && !matches!(self.phase, Phase::Running) {
-            self.go_on_leaving(cx);
+            self.advance_leave(cx);
         }
     }
 
@@ -377,7 +377,7 @@ impl<P: Peer> Protocol<P> for Membership<P> {
                 _ = packet.section(tag::PING, |w| ping.write(w));
                 return Self::write_padding(packet);
             }
-            Intent::AskNamesake(number) | Intent::Goodbye(number) => {
+            Intent::ConflictProbe(number) | Intent::Goodbye(number) => {
                 // In a goodbye, the record announces that this node is leaving. In a conflict probe, it makes the
                 // request longer than the response, as the anti-amplification limit requires.
                 self.write_records(cx, &[ME], packet);
@@ -428,9 +428,9 @@ impl<P: Peer> Protocol<P> for Membership<P> {
         let mut cursor = self.updates.cursor();
         packet.list(tag::UPDATES, |w| {
             while let Some(index) = self.updates.next(&mut cursor) {
-                if self.may_pass_on(cx, index) {
-                    self.write_news(cx.table, index, w)?;
-                    self.told(cx, index);
+                if self.may_gossip(cx, index) {
+                    self.write_update(cx.table, index, w)?;
+                    self.count_transmission(cx, index);
                     return Ok(true);
                 }
                 self.updates.remove(index);

@@ -53,7 +53,7 @@ impl<P: Peer> Membership<P> {
             self.probe_path(cx);
             self.repair(cx);
             self.watch_partition(cx);
-            self.ask_namesakes(cx);
+            self.retry_conflict_probes(cx);
             while self.tombstones.front().is_some_and(|(forgotten, _)| *forgotten <= cx.now) {
                 self.drop_oldest_tombstone(cx);
             }
@@ -74,7 +74,7 @@ impl<P: Peer> Membership<P> {
         self.suspect_partition(cx);
         self.consider_roll_call(cx);
         if cx.table.alive() < cx.table.live().len() {
-            self.rejoin_if_deaf(cx);
+            self.rejoin_if_isolated(cx);
         }
         // A small partition has few members to search for the rest of the cluster, so each of them tries more often.
         if self.is_in_minority(cx.table) && cx.table.alive() <= cx.config.membership.suspicion.observers {

@@ -12,7 +12,7 @@ use crate::time::Instant;
 
 /// Number of attempts to find a second relay, including the current one, after which the first is reported as the only
 /// one.
-const LOOKS: u8 = 3;
+const BACKUP_ATTEMPTS: u8 = 3;
 
 /// How a node reaches a member for which plain delivery to the advertised address does not apply. It is returned by
 /// [`crate::Node::route`].
@@ -39,7 +39,7 @@ pub struct Route<P> {
 
 impl<P: Peer> Relay<P> {
     pub(crate) fn tested(&self, table: &Table<P>, row: MemberIndex) -> Option<Instant> {
-        self.known(table, row)?.tested
+        self.routes_of(table, row)?.tested
     }
 
     pub(crate) fn route(&self, table: &Table<P>, now: Instant, row: MemberIndex) -> Option<Route<P>> {
@@ -61,16 +61,22 @@ impl<P: Peer> Relay<P> {
         }
         let names = advert(table, row).into_iter().flat_map(|advert| advert.relays());
         let relays: Vec<NodeId> = names.filter_map(|name| table.find_live(name)).filter_map(id).collect();
-        let names_relay = self.known(table, row).and_then(|ways| ways.told).is_some_and(|name| name != 0);
+        let names_relay = self.routes_of(table, row).and_then(|routes| routes.told).is_some_and(|name| name != 0);
         let is_behind_nat = names_relay || advert(table, row).is_some();
         let (via, addr, is_stream_only) = match self.way(table, now, row, Lane::Datagram) {
             Way::Via(relay) => (Some(relay), None, false),
             Way::At(addr, lane) => (None, Some(addr).filter(|addr| *addr != member.addr), lane == Lane::Stream),
         };
-        let is_hopeless = self.known(table, row).is_some_and(|ways| ways.search.is_hopeless(now));
-        let is_unreachable = is_hopeless && member.status == Status::Alive;
-        let survey = self.budget.survey.as_ref().filter(|survey| survey.misses >= LOOKS);
-        let is_alone = if is_behind_nat { relays.len() == 1 } else { survey.map(|survey| survey.relay) == via };
+        let has_failed_repeatedly =
+            self.routes_of(table, row).is_some_and(|routes| routes.search.has_failed_repeatedly(now));
+        let is_unreachable = has_failed_repeatedly && member.status == Status::Alive;
+        let backup_search =
+            self.budget.backup_search.as_ref().filter(|backup_search| backup_search.misses >= BACKUP_ATTEMPTS);
+        let is_alone = if is_behind_nat {
+            relays.len() == 1
+        } else {
+            backup_search.map(|backup_search| backup_search.relay) == via
+        };
         let is_plain = via.is_none() && addr.is_none() && !is_stream_only && !is_behind_nat && !is_unreachable;
         let (is_only_way, via) = (via.is_some() && is_alone, via.and_then(id));
         (!is_plain).then_some(Route { via, addr, is_stream_only, is_behind_nat, relays, is_unreachable, is_only_way })

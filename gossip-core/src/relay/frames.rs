@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Relay;
-use super::route::{Way, Ways};
+use super::route::{PeerRoutes, Way};
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
@@ -13,11 +13,11 @@ use crate::protocol::Cx;
 use crate::time::Instant;
 
 /// Minimum interval between connection attempts to a member whose frames take a detour.
-const TEST_PAUSE: Duration = Duration::from_secs(30);
+const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The schedule of connection attempts for one member.
 #[derive(Debug, Default)]
-pub(super) struct StreamTests {
+pub(super) struct StreamProbes {
     allowed_from: Instant,
     next: Option<Instant>,
 }
@@ -36,30 +36,30 @@ impl<P: Peer> Relay<P> {
         } else {
             stream.handle_unanswered(cx.now);
         }
-        self.ways(cx, row).stream_tests.allowed_from = cx.now;
+        self.routes_mut(cx, row).stream_probes.allowed_from = cx.now;
         matches!(self.way(cx.table, cx.now, row, Lane::Stream), Way::Via(_))
     }
 
     /// Records that a frame was relayed, or was sent or received in fragments.
     pub(crate) fn frame_detoured(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
         let (now, wait) = (cx.now, cx.config.membership.probe_timeout);
-        let tests = &mut self.ways(cx, row).stream_tests;
+        let tests = &mut self.routes_mut(cx, row).stream_probes;
         if tests.allowed_from <= now {
             // Delay the probe so that it does not overtake this frame, because encrypted frames are accepted only in
             // order.
             tests.next.get_or_insert(now + wait);
-            tests.allowed_from = now + TEST_PAUSE;
+            tests.allowed_from = now + PROBE_INTERVAL;
         }
     }
 
     /// Tries to connect to the members whose frames take a detour although datagrams reach them directly.
-    pub(super) fn test_streams(&mut self, cx: &mut Cx<'_, P>) {
-        let is_due = |ways: &mut Ways<P>| ways.stream_tests.next.take_if(|at| *at <= cx.now).is_some();
+    pub(super) fn probe_streams(&mut self, cx: &mut Cx<'_, P>) {
+        let is_due = |routes: &mut PeerRoutes<P>| routes.stream_probes.next.take_if(|at| *at <= cx.now).is_some();
         let due: Vec<MemberIndex> =
-            self.routes.iter_mut().filter_map(|(row, ways)| is_due(ways).then_some(*row)).collect();
+            self.routes.iter_mut().filter_map(|(row, routes)| is_due(routes).then_some(*row)).collect();
         for row in due {
             if let Way::At(addr, Lane::Datagram) = self.way(cx.table, cx.now, row, Lane::Datagram) {
-                self.test(cx, row, Way::At(addr, Lane::Stream), 0);
+                self.probe(cx, row, Way::At(addr, Lane::Stream), 0);
             }
         }
     }

@@ -41,8 +41,8 @@ pub use self::facade::Route;
 use self::nat::Nat;
 use self::queue::{Bucket, Queue};
 pub(crate) use self::queue::{SMALL, Wrapper};
-use self::reassembly::Partials;
-use self::route::Ways;
+use self::reassembly::Reassembler;
+use self::route::PeerRoutes;
 pub(crate) use self::route::{Arrival, Way};
 pub(crate) use self::signal::{Signal, Signals};
 use crate::budget::Budget;
@@ -63,7 +63,7 @@ const SWEEP: Duration = Duration::from_secs(1);
 /// Maximum number of queued path probes, and of addresses that are joining over the stream lane.
 const MAX_WAITING: usize = 256;
 /// No new frames are built while this many fragments of this node's own frames are queued.
-const MAX_OWN_PIECES: usize = 32;
+const MAX_OWN_FRAGMENTS: usize = 32;
 /// How long the packets of a join handshake stay on the stream lane.
 const JOIN_BY_STREAM: Duration = Duration::from_secs(3);
 
@@ -82,12 +82,12 @@ pub(crate) struct Relay<P> {
     /// Whether this layer has any state. If not, packets bypass it.
     active: bool,
     /// Whether any member is known to be behind NAT.
-    knows_hidden: bool,
-    routes: BTreeMap<MemberIndex, Box<Ways<P>>>,
+    has_seen_nat: bool,
+    routes: BTreeMap<MemberIndex, Box<PeerRoutes<P>>>,
     /// The members for which a path search is running.
     searched: Vec<MemberIndex>,
     /// Relays that have worked, most recent first. Initially this is the contact through which the node joined.
-    favourites: Vec<MemberIndex>,
+    recent_relays: Vec<MemberIndex>,
     budget: search::Budget,
     nat: Nat<P>,
     /// The addresses that are joining over the stream lane, with their expiry times.
@@ -97,9 +97,9 @@ pub(crate) struct Relay<P> {
     /// The total rate limit for relayed traffic, in bytes per second.
     limit: u64,
     bucket: Bucket,
-    partials: Partials,
+    reassembler: Reassembler,
     /// Routes are not learned from relayed packets before this time.
-    deaf_until: Instant,
+    ignore_routes_until: Instant,
     sweep_at: Instant,
     timer: Option<Instant>,
     /// For each lane, when a packet was queued, or `None` if the lane has been polled since.
@@ -107,10 +107,10 @@ pub(crate) struct Relay<P> {
     pub(crate) tests: VecDeque<Test<P>>,
     /// The outgoing queues: urgent datagrams, datagrams that wait for uplink capacity, and frames.
     pub(crate) urgent: Queue<P>,
-    patient: Queue<Wrapper<P>>,
+    deferred: Queue<Wrapper<P>>,
     pub(crate) frames: Queue<P>,
     /// Number of deferred datagrams that carry fragments of this node's own frames.
-    own_pieces: usize,
+    own_fragments: usize,
     /// Whether a queued datagram is sent before this node's own packets. The two alternate.
     pub(crate) has_turn: bool,
     /// The id of the most recently fragmented packet.
@@ -126,26 +126,26 @@ impl<P: Peer> Relay<P> {
     pub(crate) fn new() -> Self {
         Self {
             active: false,
-            knows_hidden: false,
+            has_seen_nat: false,
             routes: BTreeMap::new(),
             searched: Vec::new(),
-            favourites: Vec::new(),
+            recent_relays: Vec::new(),
             budget: search::Budget::default(),
             nat: Nat::new(),
             joining: Vec::new(),
             guest: None,
             limit: 0,
             bucket: Bucket::default(),
-            partials: Partials::new(),
-            deaf_until: Instant::ZERO,
+            reassembler: Reassembler::new(),
+            ignore_routes_until: Instant::ZERO,
             sweep_at: Instant::ZERO,
             timer: None,
             unpolled: [None; 2],
             tests: VecDeque::new(),
             urgent: Queue::new(),
-            patient: Queue::new(),
+            deferred: Queue::new(),
             frames: Queue::new(),
-            own_pieces: 0,
+            own_fragments: 0,
             has_turn: false,
             pieces: 0,
             inner: Vec::new(),
@@ -160,9 +160,9 @@ impl<P: Peer> Relay<P> {
 
     pub(crate) fn keep_to(&mut self, budget: &Budget) {
         self.urgent.limit(budget.relay);
-        self.patient.limit(budget.relay);
+        self.deferred.limit(budget.relay);
         self.frames.limit(budget.relay);
-        self.partials = Partials::within(budget.relay);
+        self.reassembler = Reassembler::within(budget.relay);
     }
 
     pub(crate) fn set_limit(&mut self, bytes_per_second: u64) {
@@ -178,7 +178,7 @@ impl<P: Peer> Relay<P> {
     }
 
     pub(crate) fn has_packets(&self) -> bool {
-        self.active && (self.has_urgent() || !self.patient.is_empty())
+        self.active && (self.has_urgent() || !self.deferred.is_empty())
     }
 
     /// Queues an encoded packet. Returns false if the queue is full.
@@ -195,27 +195,27 @@ impl<P: Peer> Relay<P> {
     pub(crate) fn queue_patient(&mut self, now: Instant, wrapper: Wrapper<P>, bytes: &[u8]) -> bool {
         self.wake(now + SWEEP);
         self.unpolled[Lane::Datagram as usize] = Some(now);
-        let (is_own, has_room) = (wrapper.is_own_frame, self.patient.push(wrapper, bytes));
-        self.own_pieces += usize::from(is_own && has_room);
+        let (is_own, has_room) = (wrapper.is_own_frame, self.deferred.push(wrapper, bytes));
+        self.own_fragments += usize::from(is_own && has_room);
         has_room
     }
 
     /// Dequeues the oldest deferred payload into `bytes`.
     pub(crate) fn pop_patient(&mut self, now: Instant, bytes: &mut Vec<u8>) -> Option<Wrapper<P>> {
-        let wrapper = self.patient.pop_with(|wrapper, queued| {
+        let wrapper = self.deferred.pop_with(|wrapper, queued| {
             queued.clone_into(bytes);
             wrapper
         })?;
-        if wrapper.is_own_frame && self.own_pieces == MAX_OWN_PIECES {
+        if wrapper.is_own_frame && self.own_fragments == MAX_OWN_FRAGMENTS {
             self.unpolled[Lane::Stream as usize] = Some(now);
         }
-        self.own_pieces -= usize::from(wrapper.is_own_frame);
+        self.own_fragments -= usize::from(wrapper.is_own_frame);
         Some(wrapper)
     }
 
     /// Whether the protocols should stop building frames, because the fragments of earlier ones are still queued.
     pub(crate) fn holds_frames_back(&self) -> bool {
-        self.own_pieces >= MAX_OWN_PIECES
+        self.own_fragments >= MAX_OWN_FRAGMENTS
     }
 
     /// Activates this layer, and ensures that its timer fires no later than `at`.
@@ -224,28 +224,28 @@ impl<P: Peer> Relay<P> {
         self.timer = earliest([self.timer, Some(at)]);
     }
 
-    /// Processes the signals from the protocols. `on_pieces` is called for each member whose frames must be
+    /// Processes the signals from the protocols. `on_detour` is called for each member whose frames must be
     /// retransmitted.
-    pub(crate) fn settle(&mut self, cx: &mut Cx<'_, P>, on_pieces: &mut dyn FnMut(&mut Cx<'_, P>, MemberIndex)) {
+    pub(crate) fn settle(&mut self, cx: &mut Cx<'_, P>, on_detour: &mut dyn FnMut(&mut Cx<'_, P>, MemberIndex)) {
         while let Some(signal) = cx.table.signals.raised.pop() {
             match signal {
                 Signal::Silent(row) => self.search(cx, row, true),
-                Signal::Unheard => self.ask_for_own_address(cx),
+                Signal::Unheard => self.request_observed_address(cx),
                 Signal::FrameLost(row) => {
                     if self.frame_lost(cx, row) {
-                        on_pieces(cx, row);
+                        on_detour(cx, row);
                     }
                 }
                 Signal::Reached { row, helper } => self.try_helper(cx, row, helper),
-                Signal::Welcomed { row, addr, hidden } => self.welcomed(cx, row, addr, hidden),
+                Signal::Welcomed { row, addr, hidden } => self.handle_welcome(cx, row, addr, hidden),
                 Signal::Refuted => self.forget_relays(cx, Instant::ZERO),
                 Signal::Slept(since) => {
                     self.forget_relays(cx, since);
-                    self.deaf_until = cx.now + cx.config.membership.probe_timeout;
+                    self.ignore_routes_until = cx.now + cx.config.membership.probe_timeout;
                 }
                 Signal::Advert => {
                     self.active = true;
-                    self.knows_hidden = true;
+                    self.has_seen_nat = true;
                     cx.table.paths.connectivity.observe(Observation::RelayNeeded);
                 }
             }
@@ -261,15 +261,15 @@ impl<P: Peer> Relay<P> {
         if self.sweep_at <= cx.now {
             self.sweep_at = cx.now + SWEEP;
             self.joining.retain(|(.., until)| cx.now < *until);
-            self.partials.expire(cx.now);
+            self.reassembler.expire(cx.now);
             [&mut self.urgent, &mut self.frames].into_iter().for_each(Queue::shrink);
-            self.patient.shrink();
+            self.deferred.shrink();
             self.sweep(cx, has_room);
         }
-        let next = [self.run_searches(cx, has_room), self.keep_relays(cx, membership)];
+        let next = [self.run_searches(cx, has_room), self.maintain_relays(cx, membership)];
         let has_state = !self.routes.is_empty() || !self.joining.is_empty() || self.has_packets();
         self.timer = earliest([next[0], next[1], has_state.then_some(self.sweep_at)]);
-        self.active = self.timer.is_some() || self.knows_hidden;
+        self.active = self.timer.is_some() || self.has_seen_nat;
     }
 
     /// Records that a join arrived over the stream lane, so that the responses use the same lane.
@@ -318,8 +318,8 @@ impl<P: Peer> Relay<P> {
             cx.stats.relay_refused += 1;
             return false;
         }
-        self.ways(cx, hop);
-        self.partials.add(cx.now, hop, piece, carried.bytes, &mut self.inner)
+        self.routes_mut(cx, hop);
+        self.reassembler.add(cx.now, hop, piece, carried.bytes, &mut self.inner)
     }
 
     /// Whether the rate limit allows relaying a packet of `len` bytes now. One member can use at most half of the
@@ -330,7 +330,8 @@ impl<P: Peer> Relay<P> {
             cx.stats.relay_refused += 1;
             return false;
         }
-        let admits = self.ways(cx, from).bucket.take(now, len, limit.div_ceil(2)) && self.bucket.take(now, len, limit);
+        let admits =
+            self.routes_mut(cx, from).bucket.take(now, len, limit.div_ceil(2)) && self.bucket.take(now, len, limit);
         cx.stats.relay_limited += u64::from(!admits);
         admits
     }
@@ -346,7 +347,7 @@ impl<P: Peer> Relay<P> {
 }
 
 /// Moves or inserts an item at the front of a list, and truncates the list to `limit`.
-fn put_first<T: PartialEq>(list: &mut Vec<T>, item: T, limit: usize) {
+fn move_to_front<T: PartialEq>(list: &mut Vec<T>, item: T, limit: usize) {
     list.retain(|other| *other != item);
     list.insert(0, item);
     list.truncate(limit);

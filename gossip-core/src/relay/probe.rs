@@ -33,28 +33,28 @@ pub(super) fn echo_delay<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex) -> Duration 
 }
 
 impl<P: Peer> Relay<P> {
-    pub(super) fn test_relay(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, relay: MemberIndex, flags: u8) {
+    pub(super) fn probe_relay(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, relay: MemberIndex, flags: u8) {
         if relay != row && relay != ME && cx.table.live_row(relay).is_some() {
-            self.test(cx, row, Way::Via(relay), flags);
-            self.look_for_relay(cx, relay);
+            self.probe(cx, row, Way::Via(relay), flags);
+            self.probe_relay_address(cx, relay);
         }
     }
 
     /// Probes the external address of a relay that is itself behind NAT, so that later packets can reach it directly.
-    pub(super) fn look_for_relay(&mut self, cx: &mut Cx<'_, P>, relay: MemberIndex) {
-        let is_recent = self.known(cx.table, relay).is_some_and(|ways| cx.now < ways.asked + RETRY);
+    pub(super) fn probe_relay_address(&mut self, cx: &mut Cx<'_, P>, relay: MemberIndex) {
+        let is_recent = self.routes_of(cx.table, relay).is_some_and(|routes| cx.now < routes.asked + RETRY);
         if is_recent || self.reaches_directly(cx.table, cx.now, relay) {
             return;
         }
         if self.nat.is_stream_only() {
-            self.test(cx, relay, Way::At(Self::outer_address(cx, relay), Lane::Stream), flag::STREAM_ONLY);
+            self.probe(cx, relay, Way::At(Self::external_address(cx, relay), Lane::Stream), flag::STREAM_ONLY);
         } else {
             self.test_addresses(cx, relay, 0, true);
         }
     }
 
     /// Returns the address at which a member is most likely to accept a connection.
-    pub(super) fn outer_address(cx: &Cx<'_, P>, row: MemberIndex) -> P {
+    pub(super) fn external_address(cx: &Cx<'_, P>, row: MemberIndex) -> P {
         let contact = cx.table.signals.contact_address(cx.table.row(row).member.id).cloned();
         let observed = || advert(cx.table, row).and_then(|advert| advert.observed());
         contact.or_else(observed).unwrap_or_else(|| cx.table.row(row).addr.clone())
@@ -63,21 +63,21 @@ impl<P: Peer> Relay<P> {
     /// Sends datagram probes to a member's advertised and verified addresses and, with `all`, to its candidate address.
     pub(crate) fn test_addresses(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, flags: u8, all: bool) {
         let (own, observed) = (cx.table.row(row).addr.clone(), advert(cx.table, row).and_then(|it| it.observed()));
-        let ways = self.ways(cx, row);
-        let suggested = ways.seen.clone().or(observed).filter(|addr| all && *addr != own);
-        let bound = ways.route.bound[0].as_ref().map(|binding| binding.addr.clone());
+        let routes = self.routes_mut(cx, row);
+        let suggested = routes.seen.clone().or(observed).filter(|addr| all && *addr != own);
+        let bound = routes.route.bound[0].as_ref().map(|binding| binding.addr.clone());
         let bound = bound.filter(|addr| Some(addr) != suggested.as_ref());
         for addr in [Some(own), bound, suggested].into_iter().flatten() {
-            self.test(cx, row, Way::At(addr, Lane::Datagram), flags);
+            self.probe(cx, row, Way::At(addr, Lane::Datagram), flags);
         }
     }
 
-    pub(super) fn test(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, way: Way<P>, flags: u8) {
+    pub(super) fn probe(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, way: Way<P>, flags: u8) {
         let (addr, lane) = match &way {
             Way::At(addr, lane) => (addr.clone(), Some(*lane)),
             Way::Via(relay) => (cx.table.row(*relay).addr.clone(), None),
         };
-        self.ways(cx, row).asked = cx.now;
+        self.routes_mut(cx, row).asked = cx.now;
         let path = Path { flags, token: self.token(cx, row, &addr, lane), echo: 0, addr };
         self.send_test(cx, Test { row, way, path, max_len: None });
     }
@@ -86,7 +86,7 @@ impl<P: Peer> Relay<P> {
     /// `None`.
     fn token(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: &P, lane: Option<Lane>) -> u32 {
         let mut bytes = [0; 9 + 255];
-        bytes[..8].copy_from_slice(&self.ways(cx, row).nonce.to_be_bytes());
+        bytes[..8].copy_from_slice(&self.routes_mut(cx, row).nonce.to_be_bytes());
         bytes[8] = lane.map_or(2, |lane| lane as u8);
         let len = addr.encode(&mut bytes[9..]);
         (cx.hashes.body(&bytes[..9 + len]) as u32).max(1)
@@ -101,18 +101,18 @@ impl<P: Peer> Relay<P> {
         path: &Path<P>,
     ) -> bool {
         let row = arrival.row;
-        let was_open = self.ways(cx, row).search.next.is_some();
-        let ways = |relay: &Self, cx: &Cx<'_, P>| LANES.map(|lane| relay.way(cx.table, cx.now, row, lane));
-        let before = was_open.then(|| ways(self, cx));
+        let was_open = self.routes_mut(cx, row).search.next.is_some();
+        let next_hops = |relay: &Self, cx: &Cx<'_, P>| LANES.map(|lane| relay.way(cx.table, cx.now, row, lane));
+        let before = was_open.then(|| next_hops(self, cx));
         match arrival.relay {
             Some(relay) => self.handle_relayed(cx, row, relay, path),
             None => self.handle_direct(cx, arrival, path),
         }
-        let is_found = was_open && self.ways(cx, row).search.next.is_none();
+        let is_found = was_open && self.routes_mut(cx, row).search.next.is_none();
         if is_found {
             membership.reached(cx, row);
         }
-        is_found && before != Some(ways(self, cx))
+        is_found && before != Some(next_hops(self, cx))
     }
 
     fn handle_relayed(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, relay: MemberIndex, path: &Path<P>) {
@@ -123,10 +123,10 @@ impl<P: Peer> Relay<P> {
             let way = if matches!(way, Way::Via(_)) {
                 way
             } else {
-                Way::Via(self.named(cx.table, row).next().unwrap_or(relay))
+                Way::Via(self.advertised_relays(cx.table, row).next().unwrap_or(relay))
             };
             if let Way::Via(relay) = way {
-                self.look_for_relay(cx, relay);
+                self.probe_relay_address(cx, relay);
             }
             let echo = Path { flags: 0, token: 0, echo: path.token, addr: path.addr.clone() };
             self.send_test(cx, Test { row, way, path: echo, max_len: None });
@@ -138,20 +138,21 @@ impl<P: Peer> Relay<P> {
         }
         let is_right = path.echo == self.token(cx, row, &path.addr, None);
         let Some(relay) = cx.table.find_addr(&path.addr).filter(|_| is_right) else { return };
-        if let Some(survey) = self.budget.survey.as_mut().filter(|it| it.row == row && it.relay != relay) {
-            survey.misses = 0;
+        if let Some(backup_search) = self.budget.backup_search.as_mut().filter(|it| it.row == row && it.relay != relay)
+        {
+            backup_search.misses = 0;
         }
-        let (now, ways) = (cx.now, self.ways(cx, row));
-        if core::mem::take(&mut ways.search.is_race) && ways.search.next.is_none() {
-            ways.route.via = Some(relay);
-        } else if ways.search.next.is_some() {
-            ways.choose(now, relay);
-            (ways.route.bound[0], ways.route.is_stream_only, ways.proved) = (None, false, None);
-            ways.search.end(now);
+        let (now, routes) = (cx.now, self.routes_mut(cx, row));
+        if core::mem::take(&mut routes.search.is_race) && routes.search.next.is_none() {
+            routes.route.via = Some(relay);
+        } else if routes.search.next.is_some() {
+            routes.choose(now, relay);
+            (routes.route.bound[0], routes.route.is_stream_only, routes.verified_at) = (None, false, None);
+            routes.search.end(now);
             // The earlier frames were lost because the whole path failed, which says nothing about the relay's
             // connections.
             cx.table.stream_mut(row).handle_tested();
-            self.favour(cx, relay);
+            self.record_working_relay(cx, relay);
         }
     }
 
@@ -160,38 +161,38 @@ impl<P: Peer> Relay<P> {
         let is_only = lane == Lane::Stream && path.has(flag::STREAM_ONLY);
         let is_own = lane == Lane::Datagram && cx.table.row(row).addr == *from;
         if lane == Lane::Datagram && path.addr != cx.table.row(ME).addr {
-            self.doubt_address(cx.now, row);
+            self.start_discovery(cx.now, row);
         } else if lane == Lane::Datagram {
-            self.nat.tested_at_own_address(cx.now, row);
+            self.nat.record_probe_at_own_address(cx.now, row);
         }
         let token = self.token(cx, row, from, Some(lane));
-        self.ways(cx, row).tested = Some(cx.now);
+        self.routes_mut(cx, row).tested = Some(cx.now);
         if path.echo != 0 {
             // A stream-only path is a search's last resort, so ignore its echo once the search has ended.
             let is_late =
-                is_only && path.token != 0 && !path.has(flag::KEEP) && self.ways(cx, row).search.next.is_none();
+                is_only && path.token != 0 && !path.has(flag::KEEP) && self.routes_mut(cx, row).search.next.is_none();
             if path.echo != token || is_late && !self.nat.is_stream_only() {
                 return;
             }
-            if is_only && self.ways(cx, row).search.next.is_some() {
-                self.doubt_address(cx.now, row);
+            if is_only && self.routes_mut(cx, row).search.next.is_some() {
+                self.start_discovery(cx.now, row);
             }
-            self.prove(cx, row, from, lane, is_only);
+            self.use_verified_address(cx, row, from, lane, is_only);
             if path.has(flag::KEEP) {
-                self.relay_answered(cx, arrival, path);
+                self.handle_relay_echo(cx, arrival, path);
             }
         }
         if path.token == 0 {
             return;
         }
         let (is_hidden, now) = (self.is_hidden(cx.table, row) || path.has(flag::KEEP), cx.now);
-        let ways = self.ways(cx, row);
+        let routes = self.routes_mut(cx, row);
         let is_used = match is_own {
-            true => ways.route.is_direct || !is_hidden && ways.route.via.is_none() && !ways.route.is_stream_only,
+            true => routes.route.is_direct || !is_hidden && routes.route.via.is_none() && !routes.route.is_stream_only,
             false => {
-                ways.route.is_bound(from, lane)
-                    && ways.route.leased(now, lane).is_some()
-                    && (!is_only || ways.route.is_stream_only)
+                routes.route.is_bound(from, lane)
+                    && routes.route.leased(now, lane).is_some()
+                    && (!is_only || routes.route.is_stream_only)
             }
         };
         let is_first = path.echo == 0;
@@ -205,52 +206,52 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Switches to an address from which the member has echoed a probe.
-    fn prove(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: &P, lane: Lane, is_only: bool) {
+    fn use_verified_address(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: &P, lane: Lane, is_only: bool) {
         let is_own = cx.table.row(row).addr == *addr;
         let was_direct = matches!(self.way(cx.table, cx.now, row, lane), Way::At(..));
         if lane == Lane::Stream {
             cx.table.stream_mut(row).handle_tested();
         }
-        let (now, ways) = (cx.now, self.ways(cx, row));
+        let (now, routes) = (cx.now, self.routes_mut(cx, row));
         let binding = Binding { addr: addr.clone(), heard: now };
         if lane == Lane::Stream {
-            ways.route.bound[1] = Some(binding);
+            routes.route.bound[1] = Some(binding);
             if !is_only {
                 return;
             }
-            (ways.route.is_direct, ways.route.bound[0]) = (false, None);
-        } else if is_own || !ways.route.is_direct || ways.search.next.is_some() {
+            (routes.route.is_direct, routes.route.bound[0]) = (false, None);
+        } else if is_own || !routes.route.is_direct || routes.search.next.is_some() {
             // An existing connection does not survive an address change.
-            if ways.route.bound[0].as_ref().is_some_and(|old| old.addr != *addr) {
-                ways.route.bound[1] = None;
+            if routes.route.bound[0].as_ref().is_some_and(|old| old.addr != *addr) {
+                routes.route.bound[1] = None;
             }
-            (ways.route.is_direct, ways.route.bound[0]) = (is_own, (!is_own).then_some(binding));
+            (routes.route.is_direct, routes.route.bound[0]) = (is_own, (!is_own).then_some(binding));
         }
-        (ways.route.is_stream_only, ways.route.via, ways.proved, ways.retry) =
+        (routes.route.is_stream_only, routes.route.via, routes.verified_at, routes.retry) =
             (is_only, None, Some(now), Retry::soon(now));
-        if ways.search.end(now) && was_direct && !is_only {
-            self.budget.needless = [self.budget.needless[1], Some(now)];
+        if routes.search.end(now) && was_direct && !is_only {
+            self.budget.unnecessary_searches = [self.budget.unnecessary_searches[1], Some(now)];
         }
     }
 
     /// Handles a datagram from an unverified address of a member behind NAT.
-    pub(super) fn seen_elsewhere(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>) {
+    pub(super) fn handle_new_source(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>) {
         let Arrival { row, from, told, unsealed: None, .. } = *arrival else { return };
         // The member's relay must follow the address change immediately, and so must every member if it has no relay.
         let is_urgent = told.and_then(|told| cx.table.find_live(told)).is_none_or(|relay| relay == ME);
-        let (now, ways) = (cx.now, self.ways(cx, row));
-        ways.seen = Some(from.clone());
-        let has_moved = ways.route.bound[0].take_if(|_| !is_urgent).is_some();
-        if (is_urgent || has_moved) && !ways.route.is_direct && now.since(ways.asked) >= PAUSE {
-            self.test(cx, row, Way::At(from.clone(), Lane::Datagram), 0);
+        let (now, routes) = (cx.now, self.routes_mut(cx, row));
+        routes.seen = Some(from.clone());
+        let has_moved = routes.route.bound[0].take_if(|_| !is_urgent).is_some();
+        if (is_urgent || has_moved) && !routes.route.is_direct && now.since(routes.asked) >= PAUSE {
+            self.probe(cx, row, Way::At(from.clone(), Lane::Datagram), 0);
         }
     }
 
     /// Notifies a member that its observed address differs from the advertised one. The triggering packet must be
     /// authenticated and not a replay.
     pub(crate) fn tell_address(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, from: &P) {
-        if cx.now.since(self.budget.noticed) >= PAUSE {
-            self.budget.noticed = cx.now;
+        if cx.now.since(self.budget.address_sent_at) >= PAUSE {
+            self.budget.address_sent_at = cx.now;
             let path = Path { flags: 0, token: 0, echo: 0, addr: from.clone() };
             self.send_test(cx, Test { row, way: Way::At(from.clone(), Lane::Datagram), path, max_len: None });
         }

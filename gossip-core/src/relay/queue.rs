@@ -13,7 +13,7 @@ pub(crate) const SMALL: usize = 256;
 /// Maximum number of bytes in one queue. Further packets are dropped.
 const MAX_QUEUED: usize = 2 << 20;
 /// The capacity that an empty queue retains, in bytes.
-const KEPT: usize = 16 << 10;
+const IDLE_CAPACITY: usize = 16 << 10;
 
 /// The header for a payload that is waiting for uplink capacity. The packet is encrypted only when it is sent. Urgent
 /// packets overtake it, so an earlier packet number could fall outside the receiver's replay window.
@@ -84,8 +84,8 @@ impl<P> Queue<P> {
 
     /// Releases the memory left over from a burst.
     pub(super) fn shrink(&mut self) {
-        self.bytes.shrink_to(KEPT);
-        self.packets.shrink_to(KEPT / SMALL);
+        self.bytes.shrink_to(IDLE_CAPACITY);
+        self.packets.shrink_to(IDLE_CAPACITY / SMALL);
     }
 }
 

@@ -10,19 +10,19 @@ use crate::membership::MemberIndex;
 use crate::time::Instant;
 use crate::wire::relay::Piece;
 
-/// One relay may carry the fragments of all senders, so it can use the whole limit. [`MIN_PIECE`] bounds the number of
-/// fragments.
+/// One relay may carry the fragments of all senders, so it can use the whole limit. [`MIN_FRAGMENT`] bounds the number
+/// of fragments.
 const LIMITS: ReassemblyLimits = ReassemblyLimits { messages: 32, messages_per_sender: 32, pieces: usize::MAX };
 /// Time after which an incomplete packet is dropped.
 const LIFETIME: Duration = Duration::from_secs(5);
 /// Minimum length of every fragment except the last.
-const MIN_PIECE: usize = 256;
+const MIN_FRAGMENT: usize = 256;
 
 /// Partially received packets, keyed by the member that sent the last hop.
 #[derive(Debug)]
-pub(super) struct Partials(Reassembly<MemberIndex>);
+pub(super) struct Reassembler(Reassembly<MemberIndex>);
 
-impl Partials {
+impl Reassembler {
     pub(super) fn new() -> Self {
         Self(Reassembly::new(LIMITS))
     }
@@ -36,7 +36,7 @@ impl Partials {
     /// Adds a fragment. If it completes the packet, writes the packet to `whole` and returns true.
     pub(super) fn add(&mut self, now: Instant, hop: MemberIndex, at: Piece, bytes: &[u8], whole: &mut Vec<u8>) -> bool {
         let Piece { number, offset, total } = at;
-        if bytes.len() < MIN_PIECE && offset + bytes.len() < total {
+        if bytes.len() < MIN_FRAGMENT && offset + bytes.len() < total {
             return false;
         }
         let piece = gossip_collections::Piece { message: number.into(), total, position: offset as u64, bytes };

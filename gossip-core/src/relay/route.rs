@@ -5,12 +5,12 @@ use alloc::boxed::Box;
 use core::time::Duration;
 
 use super::advert::Advert;
-use super::frames::StreamTests;
+use super::frames::StreamProbes;
 use super::probe::echo_delay;
 use super::queue::Bucket;
 use super::retry::Retry;
 use super::search::Search;
-use super::{Relay, SWEEP, put_first};
+use super::{Relay, SWEEP, move_to_front};
 use crate::identity::Identity;
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Status, Table};
@@ -26,7 +26,7 @@ const HOLD: Duration = Duration::from_secs(2);
 /// The idle time after which a member's routing state is dropped, unless it is still needed.
 const IDLE: Duration = Duration::from_secs(30);
 /// Number of recently successful relays that are remembered.
-const FAVOURITES: usize = 3;
+const MAX_RECENT_RELAYS: usize = 3;
 
 /// The next hop for an outgoing packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,11 +57,11 @@ pub(crate) struct Arrival<'a, P> {
 
 /// The routing state for one generation of a member.
 #[derive(Debug)]
-pub(super) struct Ways<P> {
+pub(super) struct PeerRoutes<P> {
     member: Identity,
     pub(super) route: Route<P, MemberIndex>,
     /// When the direct path was abandoned.
-    cut_at: Instant,
+    direct_failed_at: Instant,
     /// The relay most recently advertised in the member's packets. Only members behind NAT advertise one.
     pub(super) told: Option<u32>,
     /// The member's profile version when `via` and `told` were learned.
@@ -72,27 +72,27 @@ pub(super) struct Ways<P> {
     pub(super) nonce: u64,
     /// When a probe was last sent, and when a direct one was last echoed.
     pub(super) asked: Instant,
-    pub(super) proved: Option<Instant>,
+    pub(super) verified_at: Option<Instant>,
     /// When a probe last arrived directly from the member.
     pub(super) tested: Option<Instant>,
     pub(super) used: Instant,
     pub(super) search: Search,
     pub(super) retry: Retry,
-    pub(super) stream_tests: StreamTests,
+    pub(super) stream_probes: StreamProbes,
     /// The rate limit for packets relayed on behalf of this member.
     pub(super) bucket: Bucket,
 }
 
-impl<P: Peer> Ways<P> {
+impl<P: Peer> PeerRoutes<P> {
     /// Whether the member is known to support reassembly. Versions up to 0.1.1 do not.
-    fn takes_pieces(&self) -> bool {
+    fn supports_fragments(&self) -> bool {
         self.tested.is_some() || self.told.is_some()
     }
 
     /// Routes subsequent packets through `relay`.
     pub(super) fn choose(&mut self, now: Instant, relay: MemberIndex) {
         if self.route.use_relay(relay).is_none() && self.told.is_none() {
-            (self.retry, self.cut_at) = (Retry::soon(now), now);
+            (self.retry, self.direct_failed_at) = (Retry::soon(now), now);
         }
     }
 }
@@ -103,57 +103,57 @@ pub(super) fn advert<P: Peer>(table: &Table<P>, row: MemberIndex) -> Option<Adve
 
 impl<P: Peer> Relay<P> {
     /// Returns the routing state for a live member, creating it if necessary. It is reset for each new generation.
-    pub(super) fn ways(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) -> &mut Ways<P> {
+    pub(super) fn routes_mut(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) -> &mut PeerRoutes<P> {
         self.wake(cx.now + SWEEP);
         let (member, version) = (cx.table.row(row).member, cx.table.hints(row).0);
-        if self.routes.get(&row).is_some_and(|ways| ways.member != member) {
+        if self.routes.get(&row).is_some_and(|routes| routes.member != member) {
             self.routes.remove(&row);
         }
         let seen =
             || cx.table.signals.contact_address(member.id).filter(|addr| **addr != cx.table.row(row).addr).cloned();
-        let ways = self.routes.entry(row).or_insert_with(|| {
-            Box::new(Ways {
+        let routes = self.routes.entry(row).or_insert_with(|| {
+            Box::new(PeerRoutes {
                 member,
                 route: Route::unknown(),
-                cut_at: Instant::ZERO,
+                direct_failed_at: Instant::ZERO,
                 told: None,
                 version,
                 seen: seen(),
                 nonce: cx.rng.u64(),
                 asked: Instant::ZERO,
-                proved: None,
+                verified_at: None,
                 tested: None,
                 used: cx.now,
                 search: Search::default(),
                 retry: Retry::default(),
-                stream_tests: StreamTests::default(),
+                stream_probes: StreamProbes::default(),
                 bucket: Bucket::default(),
             })
         });
-        if core::mem::replace(&mut ways.version, version) != version && is_about_relays(cx.table, row, ways) {
-            (ways.route.via, ways.told, ways.retry) = (None, None, Retry::default());
+        if core::mem::replace(&mut routes.version, version) != version && is_about_relays(cx.table, row, routes) {
+            (routes.route.via, routes.told, routes.retry) = (None, None, Retry::default());
         }
-        ways.used = cx.now;
-        ways
+        routes.used = cx.now;
+        routes
     }
 
-    pub(super) fn known(&self, table: &Table<P>, row: MemberIndex) -> Option<&Ways<P>> {
-        let ways = self.routes.get(&row)?;
-        (table.live_row(row)?.member == ways.member).then_some(ways)
+    pub(super) fn routes_of(&self, table: &Table<P>, row: MemberIndex) -> Option<&PeerRoutes<P>> {
+        let routes = self.routes.get(&row)?;
+        (table.live_row(row)?.member == routes.member).then_some(routes)
     }
 
     /// Whether a member reports that it must be reached through relays.
     pub(crate) fn is_hidden(&self, table: &Table<P>, row: MemberIndex) -> bool {
-        advert(table, row).is_some() || self.known(table, row).is_some_and(|ways| ways.told.is_some())
+        advert(table, row).is_some() || self.routes_of(table, row).is_some_and(|routes| routes.told.is_some())
     }
 
     /// Returns the live relays that a member advertises, excluding this node.
-    pub(super) fn named<'t>(
+    pub(super) fn advertised_relays<'t>(
         &self,
         table: &'t Table<P>,
         row: MemberIndex,
     ) -> impl Iterator<Item = MemberIndex> + use<'t, P> {
-        let told = self.known(table, row).and_then(|ways| ways.told);
+        let told = self.routes_of(table, row).and_then(|routes| routes.told);
         let names = told.into_iter().chain(advert(table, row).into_iter().flat_map(Advert::relays));
         names.filter_map(|name| table.find_live(name)).filter(move |relay| *relay != ME && *relay != row)
     }
@@ -161,16 +161,22 @@ impl<P: Peer> Relay<P> {
     /// Whether a member is reachable without a relay, because it is not behind NAT or has a verified address.
     pub(super) fn reaches_directly(&self, table: &Table<P>, now: Instant, row: MemberIndex) -> bool {
         !self.is_hidden(table, row)
-            || self.known(table, row).is_some_and(|ways| ways.route.needs_no_relay(now, Lane::Datagram))
+            || self.routes_of(table, row).is_some_and(|routes| routes.route.needs_no_relay(now, Lane::Datagram))
     }
 
     /// Selects the next hop for a packet that was built for `lane`.
     pub(crate) fn way(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> Way<P> {
-        let ways = self.known(table, row);
+        let routes = self.routes_of(table, row);
         let wanted = table.preferred_lane(row, now, lane);
-        if !ways.is_some_and(|ways| ways.route.needs_no_relay(now, wanted)) {
+        if !routes.is_some_and(|routes| routes.route.needs_no_relay(now, wanted)) {
             let own = self.nat.first().filter(|_| self.nat.is_stream_only() && !self.is_hidden(table, row));
-            let relays = || ways.and_then(|ways| ways.route.via).into_iter().chain(self.named(table, row)).chain(own);
+            let relays = || {
+                routes
+                    .and_then(|routes| routes.route.via)
+                    .into_iter()
+                    .chain(self.advertised_relays(table, row))
+                    .chain(own)
+            };
             let status = |relay: &MemberIndex| table.live_row(*relay).filter(|_| *relay != row).map(|row| row.status);
             let doubts = |relay: &MemberIndex| {
                 (status(relay) != Some(Status::Alive), !self.reaches_directly(table, now, *relay))
@@ -179,14 +185,14 @@ impl<P: Peer> Relay<P> {
                 return Way::Via(relay);
             }
         }
-        if ways.is_none() && !self.nat.is_stream_only() {
+        if routes.is_none() && !self.nat.is_stream_only() {
             return Way::At(table.row(row).addr.clone(), lane);
         }
         // A node that neither provides nor uses relays keeps frames on the stream lane, as versions up to 0.1.1 do.
-        let has_pieces =
-            (self.limit > 0 || table.paths.connectivity.uses_relays()) && ways.is_some_and(Ways::takes_pieces);
+        let can_fragment = (self.limit > 0 || table.paths.connectivity.uses_relays())
+            && routes.is_some_and(PeerRoutes::supports_fragments);
         match self.leg(table, now, row, wanted) {
-            (_, Lane::Datagram) if lane == Lane::Stream && has_pieces => Way::Via(row),
+            (_, Lane::Datagram) if lane == Lane::Stream && can_fragment => Way::Via(row),
             (_, Lane::Datagram) if lane == Lane::Stream => Way::At(table.row(row).addr.clone(), lane),
             (addr, lane) => Way::At(addr, lane),
         }
@@ -194,13 +200,13 @@ impl<P: Peer> Relay<P> {
 
     /// Returns the address and lane for reaching a member without a relay, using `lane` if possible.
     pub(crate) fn leg(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> (P, Lane) {
-        let (ways, own) = (self.known(table, row), &table.row(row).addr);
-        let wants_stream = lane == Lane::Stream || ways.is_some_and(|ways| ways.route.is_stream_only);
-        let stream = ways.and_then(|ways| ways.route.leased(now, Lane::Stream));
+        let (routes, own) = (self.routes_of(table, row), &table.row(row).addr);
+        let wants_stream = lane == Lane::Stream || routes.is_some_and(|routes| routes.route.is_stream_only);
+        let stream = routes.and_then(|routes| routes.route.leased(now, Lane::Stream));
         if self.nat.is_stream_only() || wants_stream && stream.is_some() {
             return (stream.unwrap_or(own).clone(), Lane::Stream);
         }
-        match ways.filter(|ways| !ways.route.is_direct).and_then(|ways| ways.route.bound[0].as_ref()) {
+        match routes.filter(|routes| !routes.route.is_direct).and_then(|routes| routes.route.bound[0].as_ref()) {
             Some(binding) => (binding.addr.clone(), Lane::Datagram),
             // A member behind NAT may respond to datagrams at its address, yet accept no connections.
             None if !table.may_take_frames(row, now) || self.is_hidden(table, row) => (own.clone(), Lane::Datagram),
@@ -211,25 +217,27 @@ impl<P: Peer> Relay<P> {
     /// Returns another member to ask for a missing profile, because the profile may list the only route to its owner.
     pub(crate) fn informant(&self, cx: &mut Cx<'_, P>, row: MemberIndex) -> Option<MemberIndex> {
         let table = &*cx.table;
-        let is_known = |row| table.hints(row).0 > 0 || self.known(table, row).is_some_and(|ways| ways.told.is_some());
-        let is_bound = self.known(table, row).is_some_and(|ways| ways.route.needs_no_relay(cx.now, Lane::Datagram));
-        if !self.knows_hidden || is_known(row) || is_bound || cx.rng.below(4) == 0 {
+        let is_known =
+            |row| table.hints(row).0 > 0 || self.routes_of(table, row).is_some_and(|routes| routes.told.is_some());
+        let is_bound =
+            self.routes_of(table, row).is_some_and(|routes| routes.route.needs_no_relay(cx.now, Lane::Datagram));
+        if !self.has_seen_nat || is_known(row) || is_bound || cx.rng.below(4) == 0 {
             return None;
         }
-        let favourite = self.favourites.iter().copied().find(|relay| table.live_row(*relay).is_some());
-        table.sample(cx.rng, 1, is_known).first().copied().filter(|_| cx.rng.below(2) == 0).or(favourite)
+        let recent_relay = self.recent_relays.iter().copied().find(|relay| table.live_row(*relay).is_some());
+        table.sample(cx.rng, 1, is_known).first().copied().filter(|_| cx.rng.below(2) == 0).or(recent_relay)
     }
 
     /// Records a datagram from a member's advertised address that names no relay, which shows that the member has none.
     pub(crate) fn heard_openly(&mut self, row: MemberIndex) {
-        if let Some(ways) = self.routes.get_mut(&row).filter(|ways| ways.told.is_some()) {
-            (ways.told, ways.route.via) = (None, None);
+        if let Some(routes) = self.routes.get_mut(&row).filter(|routes| routes.told.is_some()) {
+            (routes.told, routes.route.via) = (None, None);
         }
     }
 
     /// Whether this is a verified source address of the member.
     pub(crate) fn is_bound(&self, table: &Table<P>, row: MemberIndex, addr: &P, lane: Lane) -> bool {
-        self.known(table, row).is_some_and(|ways| ways.route.is_bound(addr, lane))
+        self.routes_of(table, row).is_some_and(|routes| routes.route.is_bound(addr, lane))
     }
 
     /// Learns the return route from an incoming packet.
@@ -245,24 +253,24 @@ impl<P: Peer> Relay<P> {
         // All packets for a member behind NAT pass through its relays, so that says nothing about the return path.
         let detour = relay.filter(|relay| !arrival.is_test && *relay != row && !self.nat.has(*relay));
         let detour = detour.filter(|_| told.is_none() && !self.is_hidden(cx.table, row));
-        let detour = detour.filter(|_| self.deaf_until <= cx.now);
-        self.knows_hidden |= told.is_some();
+        let detour = detour.filter(|_| self.ignore_routes_until <= cx.now);
+        self.has_seen_nat |= told.is_some();
         // If either side is slow to read, a path change takes that long to be noticed, and packets take as long again
         // to arrive.
         let hold = HOLD + echo_delay(cx, row) * 3;
-        let (now, ways) = (cx.now, self.ways(cx, row));
+        let (now, routes) = (cx.now, self.routes_mut(cx, row));
         if let Some(told) = told {
-            if ways.told.replace(told).is_some_and(|before| before != told) {
-                ways.route.via = None;
+            if routes.told.replace(told).is_some_and(|before| before != told) {
+                routes.route.via = None;
             }
         }
-        if let Some(relay) = detour.filter(|_| ways.proved.is_none_or(|at| now.since(at) >= hold)) {
-            ways.choose(now, relay);
-            self.favour(cx, relay);
+        if let Some(relay) = detour.filter(|_| routes.verified_at.is_none_or(|at| now.since(at) >= hold)) {
+            routes.choose(now, relay);
+            self.record_working_relay(cx, relay);
         } else if relay.is_none() {
-            match ways.route.bound[lane as usize].as_mut().filter(|binding| binding.addr == *from) {
+            match routes.route.bound[lane as usize].as_mut().filter(|binding| binding.addr == *from) {
                 Some(binding) => binding.heard = now,
-                None if told.is_some() && lane == Lane::Datagram => self.seen_elsewhere(cx, arrival),
+                None if told.is_some() && lane == Lane::Datagram => self.handle_new_source(cx, arrival),
                 None => (),
             }
         }
@@ -270,24 +278,27 @@ impl<P: Peer> Relay<P> {
 
     /// Switches back to the direct paths that were abandoned at or after `since`.
     pub(super) fn forget_relays(&mut self, cx: &Cx<'_, P>, since: Instant) {
-        self.routes.values_mut().filter(|ways| ways.cut_at >= since).for_each(|ways| ways.route.via = None);
+        self.routes
+            .values_mut()
+            .filter(|routes| routes.direct_failed_at >= since)
+            .for_each(|routes| routes.route.via = None);
         self.check_relays(cx.now);
     }
 
     /// Records that a relay has worked.
-    pub(super) fn favour(&mut self, cx: &mut Cx<'_, P>, relay: MemberIndex) {
+    pub(super) fn record_working_relay(&mut self, cx: &mut Cx<'_, P>, relay: MemberIndex) {
         cx.table.paths.connectivity.observe(Observation::RelayNeeded);
         self.remember(relay);
     }
 
     pub(super) fn remember(&mut self, relay: MemberIndex) {
-        put_first(&mut self.favourites, relay, FAVOURITES);
+        move_to_front(&mut self.recent_relays, relay, MAX_RECENT_RELAYS);
     }
 
     /// Forgets the connection to an address after the transport has lost it.
     pub(crate) fn no_stream(&mut self, now: Instant, addr: &P) {
-        for ways in self.routes.values_mut().filter(|ways| ways.route.is_bound(addr, Lane::Stream)) {
-            ways.route.bound[1] = None;
+        for routes in self.routes.values_mut().filter(|routes| routes.route.is_bound(addr, Lane::Stream)) {
+            routes.route.bound[1] = None;
         }
         if self.nat.is_stream_only() && self.nat.has_address(addr) {
             self.check_relays(now);
@@ -297,22 +308,24 @@ impl<P: Peer> Relay<P> {
     /// Drops routing state that is no longer needed, and retries some direct paths.
     pub(super) fn sweep(&mut self, cx: &mut Cx<'_, P>, has_room: bool) {
         let (table, now) = (&*cx.table, cx.now);
-        self.routes.retain(|row, ways| {
-            let is_hidden = ways.told.is_some() || table.live_row(*row).is_some() && advert(table, *row).is_some();
-            let is_needed = if is_hidden { ways.route.is_direct } else { ways.route.via.is_some() };
-            let is_same = table.live_row(*row).is_some_and(|row| row.member == ways.member);
+        self.routes.retain(|row, routes| {
+            let is_hidden = routes.told.is_some() || table.live_row(*row).is_some() && advert(table, *row).is_some();
+            let is_needed = if is_hidden { routes.route.is_direct } else { routes.route.via.is_some() };
+            let is_same = table.live_row(*row).is_some_and(|row| row.member == routes.member);
             is_same
-                && (is_needed || ways.search.is_recent(now) || now.since(ways.used) < IDLE * (1 + u32::from(is_hidden)))
+                && (is_needed
+                    || routes.search.is_recent(now)
+                    || now.since(routes.used) < IDLE * (1 + u32::from(is_hidden)))
         });
         if has_room {
             self.retry_oldest(cx);
-            self.survey(cx);
-            self.test_streams(cx);
+            self.backup_search(cx);
+            self.probe_streams(cx);
         }
     }
 }
 
 /// Whether a new profile supersedes what has been learned about a member's relays.
-fn is_about_relays<P: Peer>(table: &Table<P>, row: MemberIndex, ways: &Ways<P>) -> bool {
-    ways.told.is_some() || advert(table, row).is_some()
+fn is_about_relays<P: Peer>(table: &Table<P>, row: MemberIndex, routes: &PeerRoutes<P>) -> bool {
+    routes.told.is_some() || advert(table, row).is_some()
 }

@@ -7,7 +7,7 @@ use gossip_collections::{SmallVec, sort};
 
 use super::Relay;
 use super::probe::echo_delay;
-use super::retry::Survey;
+use super::retry::BackupSearch;
 use super::route::Way;
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Status};
@@ -21,13 +21,13 @@ const ROUNDS: [u32; 6] = [1, 1, 2, 4, 4, 8];
 /// The delay between searches, indexed by the number of failed ones, in units of `probe_timeout`.
 const PAUSES: [u32; 4] = [1, 8, 32, 64];
 /// Number of untested relays probed in one round. Two rounds of each search do this.
-pub(super) const WIDE: usize = 32;
+pub(super) const UNTESTED_PER_ROUND: usize = 32;
 /// The refill interval for one probe through an untested relay. The budget's burst size is two rounds.
-pub(super) const WIDE_COST: Duration = Duration::from_millis(250);
+pub(super) const UNTESTED_COST: Duration = Duration::from_millis(250);
 /// Number of initial rounds that probe only the direct path when the network appears to be lossy.
 const LOSSY_ROUNDS: usize = 3;
 /// How long an unnecessary search counts as evidence of packet loss, and a failed one as evidence of a broken link.
-const MEMORY: Duration = Duration::from_secs(60);
+const EVIDENCE_TTL: Duration = Duration::from_secs(60);
 
 /// The state of the path search for one member.
 #[derive(Debug, Default)]
@@ -45,10 +45,10 @@ pub(super) struct Search {
 
 impl Search {
     pub(super) fn is_recent(&self, now: Instant) -> bool {
-        self.next.is_some() || self.failures > 0 && self.ended.is_some_and(|at| now.since(at) < MEMORY)
+        self.next.is_some() || self.failures > 0 && self.ended.is_some_and(|at| now.since(at) < EVIDENCE_TTL)
     }
 
-    pub(super) fn is_hopeless(&self, now: Instant) -> bool {
+    pub(super) fn has_failed_repeatedly(&self, now: Instant) -> bool {
         self.failures > 1 && self.is_recent(now)
     }
 
@@ -67,16 +67,16 @@ impl Search {
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     /// The rate limit for probes through untested relays.
-    pub(super) unproved: Throttle,
+    pub(super) untested: Throttle,
     /// The position in the list of live members from which the next untested relay is taken.
     cursor: usize,
     /// The end times of the last two unnecessary searches, in which the original path turned out to work.
-    pub(super) needless: [Option<Instant>; 2],
+    pub(super) unnecessary_searches: [Option<Instant>; 2],
     /// When this node last sent a member its observed address.
-    pub(super) noticed: Instant,
+    pub(super) address_sent_at: Instant,
     /// When this node last requested its own observed address.
     pub(super) asked_for_address: Instant,
-    pub(super) survey: Option<Survey>,
+    pub(super) backup_search: Option<BackupSearch>,
 }
 
 impl<P: Peer> Relay<P> {
@@ -87,15 +87,15 @@ impl<P: Peer> Relay<P> {
         }
         let (now, pause, nonce) = (cx.now, cx.config.membership.probe_timeout, cx.rng.u64());
         // Back off more slowly if relays have helped before, because the next search is then more likely to succeed.
-        let patience = 1 + u8::from(cx.table.paths.connectivity.uses_relays());
-        let ways = self.ways(cx, row);
-        let pause = pause * PAUSES[usize::from(ways.search.failures / patience).min(PAUSES.len() - 1)];
-        if ways.search.next.is_none() && ways.search.ended.is_none_or(|at| now.since(at) >= pause) {
-            (ways.search.next, ways.search.is_own) = (Some((0, now)), is_own);
+        let failures_per_step = 1 + u8::from(cx.table.paths.connectivity.uses_relays());
+        let routes = self.routes_mut(cx, row);
+        let pause = pause * PAUSES[usize::from(routes.search.failures / failures_per_step).min(PAUSES.len() - 1)];
+        if routes.search.next.is_none() && routes.search.ended.is_none_or(|at| now.since(at) >= pause) {
+            (routes.search.next, routes.search.is_own) = (Some((0, now)), is_own);
             // Change the nonce to invalidate echoes from before the outage. This is unnecessary for this node's own
             // relays, which get keepalives.
             if !self.nat.has(row) {
-                self.ways(cx, row).nonce = nonce;
+                self.routes_mut(cx, row).nonce = nonce;
             }
             if !self.searched.contains(&row) {
                 self.searched.push(row);
@@ -111,14 +111,14 @@ impl<P: Peer> Relay<P> {
     pub(super) fn run_searches(&mut self, cx: &mut Cx<'_, P>, has_room: bool) -> Option<Instant> {
         let (mut searched, mut timer) = (core::mem::take(&mut self.searched), None);
         searched.retain(|row| {
-            let Some((round, mut at)) = self.known(cx.table, *row).and_then(|ways| ways.search.next) else {
+            let Some((round, mut at)) = self.routes_of(cx.table, *row).and_then(|routes| routes.search.next) else {
                 return false;
             };
             if at <= cx.now {
                 let now = cx.now;
                 let timeout = cx.table.response_timeout(*row).max(echo_delay(cx, *row));
                 let wait = timeout.max(cx.config.membership.probe_timeout / 4);
-                let search = &mut self.ways(cx, *row).search;
+                let search = &mut self.routes_mut(cx, *row).search;
                 let Some(waits) = ROUNDS.get(round) else {
                     (search.next, search.ended, search.failures) = (None, Some(now), search.failures.saturating_add(1));
                     return false;
@@ -135,70 +135,70 @@ impl<P: Peer> Relay<P> {
     }
 
     fn run_round(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, round: usize, has_room: bool) {
-        let flags = if self.ways(cx, row).search.is_own { flag::SEARCH } else { 0 };
+        let flags = if self.routes_mut(cx, row).search.is_own { flag::SEARCH } else { 0 };
         self.test_addresses(cx, row, 0, round > 0);
         let Some(round) = round.checked_sub(self.lossy_rounds(cx)) else { return };
-        let mut relays: SmallVec<[MemberIndex; 8]> = self.named(cx.table, row).collect();
+        let mut relays: SmallVec<[MemberIndex; 8]> = self.advertised_relays(cx.table, row).collect();
         let is_named = !relays.is_empty();
-        relays.extend(self.ways(cx, row).route.via);
+        relays.extend(self.routes_mut(cx, row).route.via);
         if (!is_named || round > 0) && (round < 2 || cx.table.paths.connectivity.uses_relays()) {
-            relays.extend(self.favourites.iter().copied().chain(self.nat.first()));
+            relays.extend(self.recent_relays.iter().copied().chain(self.nat.first()));
         }
         sort(&mut relays);
         relays.dedup();
-        relays.iter().for_each(|relay| self.test_relay(cx, row, *relay, flags));
+        relays.iter().for_each(|relay| self.probe_relay(cx, row, *relay, flags));
         if round == 2 {
             // Relays reject a member that they consider down, and it can learn of that only over the direct path.
-            self.ways(cx, row).route.via = None;
+            self.routes_mut(cx, row).route.via = None;
         }
         if has_room && !is_named && matches!(round, 1 | 2) {
-            self.test_unproved(cx, row, &relays, flags);
+            self.probe_untested(cx, row, &relays, flags);
         }
         if round == 2 && cx.config.transport.stream.is_some() && cx.table.takes_frames(row, cx.now) {
-            let addr = Self::outer_address(cx, row);
-            self.test(cx, row, Way::At(addr, Lane::Stream), flag::STREAM_ONLY);
+            let addr = Self::external_address(cx, row);
+            self.probe(cx, row, Way::At(addr, Lane::Stream), flag::STREAM_ONLY);
         }
     }
 
     /// Returns the number of rounds to wait before probing relays. On a lossy network, a relay would often respond
     /// first by chance, and its two hops would then lose twice as many packets.
     pub(super) fn lossy_rounds(&self, cx: &Cx<'_, P>) -> usize {
-        let is_lossy = self.budget.needless[0].is_some_and(|at| cx.now.since(at) < MEMORY);
-        if is_lossy && !self.knows_hidden { LOSSY_ROUNDS } else { 0 }
+        let is_lossy = self.budget.unnecessary_searches[0].is_some_and(|at| cx.now.since(at) < EVIDENCE_TTL);
+        if is_lossy && !self.has_seen_nat { LOSSY_ROUNDS } else { 0 }
     }
 
     /// Probes a member as a relay after it has reached the target in an indirect probe.
     pub(super) fn try_helper(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, helper: MemberIndex) {
-        let next = self.known(cx.table, row).and_then(|ways| ways.search.next);
+        let next = self.routes_of(cx.table, row).and_then(|routes| routes.search.next);
         if next.is_some_and(|(round, _)| round >= self.lossy_rounds(cx)) {
-            self.test_relay(cx, row, helper, flag::SEARCH);
+            self.probe_relay(cx, row, helper, flag::SEARCH);
         }
     }
 
     /// Probes the next live members as relays, as far as the budget allows. Returns whether it allowed any.
-    pub(super) fn test_unproved(
+    pub(super) fn probe_untested(
         &mut self,
         cx: &mut Cx<'_, P>,
         row: MemberIndex,
         tested: &[MemberIndex],
         flags: u8,
     ) -> bool {
-        let (live, mut left) = (cx.table.live().len(), WIDE);
-        if self.budget.unproved.debt(cx.now).is_zero() {
+        let (live, mut left) = (cx.table.live().len(), UNTESTED_PER_ROUND);
+        if self.budget.untested.debt(cx.now).is_zero() {
             self.budget.cursor = cx.rng.below(live);
         }
-        for _ in 0..live.min(8 * WIDE) {
-            if left == 0 || self.budget.unproved.debt(cx.now) >= WIDE_COST * 2 * WIDE as u32 {
-                return left < WIDE;
+        for _ in 0..live.min(8 * UNTESTED_PER_ROUND) {
+            if left == 0 || self.budget.untested.debt(cx.now) >= UNTESTED_COST * 2 * UNTESTED_PER_ROUND as u32 {
+                return left < UNTESTED_PER_ROUND;
             }
             self.budget.cursor = (self.budget.cursor + 1) % live;
             let relay = cx.table.live_at(self.budget.cursor);
-            let is_cut = self.known(cx.table, relay).is_some_and(|ways| ways.route.via.is_some());
+            let is_cut = self.routes_of(cx.table, relay).is_some_and(|routes| routes.route.via.is_some());
             let fits = cx.table.row(relay).status == Status::Alive && !is_cut && !self.is_hidden(cx.table, relay);
             if fits && relay != ME && relay != row && !tested.contains(&relay) {
-                self.budget.unproved.spend(cx.now, WIDE_COST);
+                self.budget.untested.spend(cx.now, UNTESTED_COST);
                 left -= 1;
-                self.test_relay(cx, row, relay, flags);
+                self.probe_relay(cx, row, relay, flags);
             }
         }
         true
@@ -206,12 +206,12 @@ impl<P: Peer> Relay<P> {
 
     /// Records a response to a ping or message, which ends the search because the current path works.
     pub(crate) fn answered(&mut self, now: Instant, row: MemberIndex, is_relayed: bool) {
-        if self.routes.get_mut(&row).is_some_and(|ways| ways.search.end(now)) && !is_relayed {
-            self.budget.needless = [self.budget.needless[1], Some(now)];
+        if self.routes.get_mut(&row).is_some_and(|routes| routes.search.end(now)) && !is_relayed {
+            self.budget.unnecessary_searches = [self.budget.unnecessary_searches[1], Some(now)];
         }
     }
 
     pub(crate) fn awaits_answer(&self, row: MemberIndex) -> bool {
-        self.routes.get(&row).is_some_and(|ways| ways.search.next.is_some() || ways.search.failures > 0)
+        self.routes.get(&row).is_some_and(|routes| routes.search.next.is_some() || routes.search.failures > 0)
     }
 }

@@ -81,13 +81,13 @@ fn invalid(error: varint::Invalid) -> DecodeError {
 pub struct Reader<'a> {
     rest: Cursor<'a>,
     ids: Ids<'a>,
-    /// The highest id reference seen so far, or [`CHECKED`] if the packet has already been validated. New references
+    /// The highest id reference seen so far, or [`VALIDATED`] if the packet has already been validated. New references
     /// must be consecutive.
     referred: u64,
 }
 
 /// A sentinel that exceeds the number of references in any packet.
-const CHECKED: u64 = u64::MAX;
+const VALIDATED: u64 = u64::MAX;
 
 impl<'a> Reader<'a> {
     pub(super) fn new(bytes: &'a [u8], ids: Ids<'a>) -> Self {
@@ -96,11 +96,11 @@ impl<'a> Reader<'a> {
 
     /// Creates a reader for bytes that have already been validated. It skips the packet-level checks.
     pub(super) fn checked(bytes: &'a [u8], ids: Ids<'a>) -> Self {
-        Self { referred: CHECKED, ..Self::new(bytes, ids) }
+        Self { referred: VALIDATED, ..Self::new(bytes, ids) }
     }
 
-    pub(super) fn is_checked(&self) -> bool {
-        self.referred == CHECKED
+    pub(super) fn is_validated(&self) -> bool {
+        self.referred == VALIDATED
     }
 
     /// Creates a reader for bytes that contain no id references.
@@ -229,7 +229,7 @@ impl<'a, T: Item<'a>> List<'a, T> {
     /// Consumes the rest of `reader` as a list, validating each item unless the packet is already validated.
     pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let list = Self { reader: *reader, items: core::marker::PhantomData };
-        if reader.is_checked() {
+        if reader.is_validated() {
             *reader = reader.over(&[]);
         }
         while !reader.is_empty() {

@@ -117,7 +117,7 @@ impl<'a> Packet<'a> {
     fn check_sections<P: Peer>(&mut self) -> Result<(), DecodeError> {
         let ids = self.ids(match self.sender {
             Sender::Full(sender) => sender.id,
-            Sender::Short(_) => stand_in(self.listed),
+            Sender::Short(_) => placeholder_id(self.listed),
         });
         check_ids(ids)?;
         let mut referred = 0;
@@ -217,7 +217,7 @@ const PLAIN: [(u8, usize); 5] =
 
 /// Returns an id that is not in the list, as a placeholder for a sender that is identified only by its short name.
 /// Validation only compares ids, so the placeholder gives the same results as the real one.
-fn stand_in(listed: &[u8]) -> NodeId {
+fn placeholder_id(listed: &[u8]) -> NodeId {
     let mut id = 0_u128;
     while listed.chunks_exact(16).any(|other| other == id.to_be_bytes()) {
         id += 1;

@@ -60,10 +60,10 @@ impl Writer<'_> {
     pub fn sign(&mut self, signatures: &Signatures) -> Result<(), NoSpace> {
         let Signatures { subject, verdict, pass } = signatures;
         let count = [subject, verdict].into_iter().flatten().count() as u8;
-        self.put_behind(&[if pass.is_some() { count + PASS } else { count }])?;
+        self.stage_signature_bytes(&[if pass.is_some() { count + PASS } else { count }])?;
         for signature in [subject, verdict, pass].into_iter().flatten() {
-            self.put_behind(&signature.bytes)?;
-            self.put_behind(&signature.by)?;
+            self.stage_signature_bytes(&signature.bytes)?;
+            self.stage_signature_bytes(&signature.by)?;
         }
         Ok(())
     }

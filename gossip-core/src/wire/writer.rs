@@ -18,13 +18,13 @@ pub struct Writer<'b> {
     /// Preferred maximum length. Only the first item may exceed it.
     soft_limit: usize,
     /// Whether any section or item has been written.
-    begun: bool,
+    has_content: bool,
     sender: NodeId,
     ids: &'b mut Vec<NodeId>,
     /// Number of bytes at the end of `buf` that hold the body of SIGNATURES.
-    behind: usize,
+    signatures_len: usize,
     /// Number of bytes reserved for the SIGNATURES section and the id list.
-    kept: usize,
+    reserved: usize,
 }
 
 impl<'b> Writer<'b> {
@@ -50,8 +50,9 @@ impl<'b> Writer<'b> {
     ) -> Result<Self, NoSpace> {
         ids.clear();
         let limit = buf.len();
-        let (soft_limit, begun) = (usize::MAX, false);
-        let mut writer = Self { buf, at: 0, limit, soft_limit, begun, sender: id, ids, behind: 0, kept: 0 };
+        let (soft_limit, has_content) = (usize::MAX, false);
+        let mut writer =
+            Self { buf, at: 0, limit, soft_limit, has_content, sender: id, ids, signatures_len: 0, reserved: 0 };
         writer.u8(VERSION << 4 | if matches!(name, Sender::Full(_)) { FLAG_FULL } else { 0 })?;
         writer.u32(0)?;
         match name {
@@ -75,8 +76,9 @@ impl<'b> Writer<'b> {
     ) -> Result<Self, NoSpace> {
         ids.clear();
         let limit = buf.len();
-        let (soft_limit, begun) = (usize::MAX, false);
-        let mut writer = Self { buf, at: 0, limit, soft_limit, begun, sender: sender.id, ids, behind: 0, kept: 0 };
+        let (soft_limit, has_content) = (usize::MAX, false);
+        let mut writer =
+            Self { buf, at: 0, limit, soft_limit, has_content, sender: sender.id, ids, signatures_len: 0, reserved: 0 };
         writer.bytes(&header)?;
         if header[0] & FLAG_FULL != 0 {
             writer.varint(high.into())?;
@@ -100,13 +102,13 @@ impl<'b> Writer<'b> {
     #[allow(clippy::len_without_is_empty, reason = "it begins with a header")]
     #[inline]
     pub fn len(&self) -> usize {
-        self.at + self.kept
+        self.at + self.reserved
     }
 
     /// Returns the remaining capacity in bytes.
     #[inline]
     pub fn room(&self) -> usize {
-        let limit = if self.begun { self.limit.min(self.soft_limit) } else { self.limit };
+        let limit = if self.has_content { self.limit.min(self.soft_limit) } else { self.limit };
         limit.saturating_sub(self.len())
     }
 
@@ -134,9 +136,9 @@ impl<'b> Writer<'b> {
     fn section_of(&mut self, tag: u8, body: impl FnOnce(&mut Self) -> Result<(), NoSpace>) -> Result<(), NoSpace> {
         let mark = self.mark();
         let limit = self.limit;
-        let begun = self.begun;
+        let has_content = self.has_content;
         let written = self.open(tag).and_then(|open| body(self).map(|()| self.close(open)));
-        self.begun = begun || written.is_ok();
+        self.has_content = has_content || written.is_ok();
         if written.is_err() {
             self.undo(mark);
             self.limit = limit;
@@ -154,7 +156,7 @@ impl<'b> Writer<'b> {
         let section = &mut self.buf[self.at..self.at + N + 2];
         [section[0], section[1]] = [tag, N as u8];
         section[2..].copy_from_slice(&body);
-        (self.at, self.begun) = (self.at + N + 2, true);
+        (self.at, self.has_content) = (self.at + N + 2, true);
         Ok(())
     }
 
@@ -187,7 +189,7 @@ impl<'b> Writer<'b> {
             match next(self) {
                 Ok(true) => {
                     items += 1;
-                    self.begun = true;
+                    self.has_content = true;
                 }
                 Ok(false) => return items,
                 Err(NoSpace) => {
@@ -210,7 +212,7 @@ impl<'b> Writer<'b> {
 
     /// Writes the id list and the checksum, and returns the packet's length.
     pub fn finish(mut self, key: &ClusterKey) -> usize {
-        if self.kept > 0 {
+        if self.reserved > 0 {
             self.finish_ids();
         }
         let packet = &mut self.buf[..self.at];
@@ -223,12 +225,12 @@ impl<'b> Writer<'b> {
     pub(crate) fn finish_ids(&mut self) -> usize {
         self.soft_limit = usize::MAX;
         // Release the space that was reserved for these two sections.
-        self.kept = 0;
-        let behind = core::mem::take(&mut self.behind);
-        if behind > 0 {
+        self.reserved = 0;
+        let signatures_len = core::mem::take(&mut self.signatures_len);
+        if signatures_len > 0 {
             let written = self.section(tag::SIGNATURES, |w| {
-                w.buf.copy_within(w.buf.len() - behind.., w.at);
-                w.at += behind;
+                w.buf.copy_within(w.buf.len() - signatures_len.., w.at);
+                w.at += signatures_len;
                 Ok(())
             });
             debug_assert_eq!(written, Ok(()), "room for the signatures was kept");
@@ -297,7 +299,7 @@ impl<'b> Writer<'b> {
             Some(index) => index,
             None => {
                 self.ids.push(id);
-                self.count_kept();
+                self.update_reserved();
                 self.ids.len() - 1
             }
         };
@@ -320,49 +322,49 @@ impl<'b> Writer<'b> {
     /// Prepends bytes to the signatures staged at the end of the buffer. If they do not fit, the enclosing section
     /// rolls them back.
     #[cfg(feature = "identities")]
-    pub(super) fn put_behind(&mut self, bytes: &[u8]) -> Result<(), NoSpace> {
-        self.behind += bytes.len();
-        self.count_kept();
+    pub(super) fn stage_signature_bytes(&mut self, bytes: &[u8]) -> Result<(), NoSpace> {
+        self.signatures_len += bytes.len();
+        self.update_reserved();
         if self.len() > self.limit {
             return Err(NoSpace);
         }
-        let at = self.buf.len() - self.behind;
+        let at = self.buf.len() - self.signatures_len;
         self.buf[at..at + bytes.len()].copy_from_slice(bytes);
         Ok(())
     }
 
     /// Recomputes the space reserved for the sections that [`Self::finish_ids`] writes.
-    fn count_kept(&mut self) {
-        self.kept = section_len(self.behind) + section_len(self.ids.len() * 16);
+    fn update_reserved(&mut self) {
+        self.reserved = section_len(self.signatures_len) + section_len(self.ids.len() * 16);
     }
 
     fn mark(&self) -> (usize, usize, usize) {
-        (self.at, self.ids.len(), self.behind)
+        (self.at, self.ids.len(), self.signatures_len)
     }
 
-    fn undo(&mut self, (at, ids, behind): (usize, usize, usize)) {
+    fn undo(&mut self, (at, ids, signatures_len): (usize, usize, usize)) {
         self.at = at;
-        if (self.ids.len(), self.behind) != (ids, behind) {
+        if (self.ids.len(), self.signatures_len) != (ids, signatures_len) {
             self.ids.truncate(ids);
-            self.behind = behind;
-            self.count_kept();
+            self.signatures_len = signatures_len;
+            self.update_reserved();
         }
     }
 
     /// Starts a section with its tag and a one-byte length, which suffices for most bodies, and reserves space for a
     /// longer length.
     #[inline]
-    fn open(&mut self, tag: u8) -> Result<Open, NoSpace> {
+    fn open(&mut self, tag: u8) -> Result<OpenSection, NoSpace> {
         self.bytes(&[tag, 0])?;
-        let kept = varint_len(self.room()) - 1;
-        self.limit -= kept;
-        Ok(Open { body: self.at, kept })
+        let reserved = varint_len(self.room()) - 1;
+        self.limit -= reserved;
+        Ok(OpenSection { body: self.at, reserved })
     }
 
     /// Writes the body's length as a minimal varint, shifting the body if that needs more than one byte.
     #[inline]
-    fn close(&mut self, open: Open) {
-        self.limit += open.kept;
+    fn close(&mut self, open: OpenSection) {
+        self.limit += open.reserved;
         let len = self.at - open.body;
         if len < 0x80 {
             self.buf[open.body - 1] = len as u8;
@@ -379,9 +381,9 @@ impl<'b> Writer<'b> {
 
 /// An unfinished section: the offset of its body, and the number of bytes reserved for a longer length field.
 #[derive(Clone, Copy)]
-struct Open {
+struct OpenSection {
     body: usize,
-    kept: usize,
+    reserved: usize,
 }
 
 /// Returns the encoded size of a section with a body of this length. Empty sections are omitted, so their size is 0.

@@ -27,7 +27,7 @@ impl AddressSource {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     /// No member has been seen at the address.
-    Unmet,
+    Unseen,
     /// A member had the address before this node restarted.
     Remembered,
     /// A live member has the address, or has responded from it.
@@ -75,8 +75,8 @@ impl Entry {
     }
 
     /// Whether a member has been seen at the address since this node started.
-    pub(crate) fn was_met(&self) -> bool {
-        !matches!(self.state, State::Unmet | State::Remembered)
+    pub(crate) fn was_seen(&self) -> bool {
+        !matches!(self.state, State::Unseen | State::Remembered)
     }
 
     pub(crate) fn missing_since(&self) -> Option<Instant> {

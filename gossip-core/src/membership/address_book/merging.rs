@@ -19,8 +19,8 @@ pub(crate) enum Merge {
 
 impl<P: Peer> AddressBook<P> {
     /// Returns the minimum merge policy for any join request to this address.
-    pub(in crate::membership) fn least_merge(&self, addr: &P) -> Merge {
-        let is_new_contact = self.get(addr).is_some_and(|entry| entry.is_named() && entry.state == State::Unmet);
+    pub(in crate::membership) fn min_merge(&self, addr: &P) -> Merge {
+        let is_new_contact = self.get(addr).is_some_and(|entry| entry.is_named() && entry.state == State::Unseen);
         if is_new_contact { Merge::Always } else { Merge::Never }
     }
 

@@ -59,7 +59,7 @@ impl<P: Peer> AddressBook<P> {
             let live = cx.table.find_addr(addr).map(|index| cx.table.row(index));
             let row = live.or_else(|| cx.table.rows().find(|row| row.addr == *addr));
             self.entries
-                .insert(addr.clone(), Entry::new(cx.now, source, row.map_or(State::Unmet, |row| row.status.into())));
+                .insert(addr.clone(), Entry::new(cx.now, source, row.map_or(State::Unseen, |row| row.status.into())));
         }
 
         let joined = || self.entries.iter().filter(|(_, entry)| entry.is_named() && !entry.source.is_name());
@@ -88,9 +88,9 @@ impl<P: Peer> AddressBook<P> {
         let row = cx.table.row(index);
         let Some(entry) = self.entries.get_mut(&row.addr) else { return };
         if cx.table.find_addr(&row.addr).is_some() {
-            return self.note_member(cx, &row.addr);
+            return self.record_member(cx, &row.addr);
         }
-        let was_forced_to_leave = row.status == Status::Left && cx.table.notes(index).verdict().is_some();
+        let was_forced_to_leave = row.status == Status::Left && cx.table.state(index).verdict().is_some();
         if was_forced_to_leave && entry.source == AddressSource::Join {
             entry.source = AddressSource::Fallback;
         }
@@ -98,7 +98,7 @@ impl<P: Peer> AddressBook<P> {
     }
 
     /// Records that a member is reachable at `addr`. If the member is behind NAT, its row has a different address.
-    pub(super) fn note_member(&mut self, cx: &Cx<'_, P>, addr: &P) {
+    pub(super) fn record_member(&mut self, cx: &Cx<'_, P>, addr: &P) {
         self.set_state(cx, addr, State::Member);
     }
 
@@ -111,7 +111,7 @@ impl<P: Peer> AddressBook<P> {
         self.plan(cx);
     }
 
-    pub(super) fn note_failed_join(&mut self, addr: &P) {
+    pub(super) fn record_failed_join(&mut self, addr: &P) {
         if let Some(entry) = self.entries.get_mut(addr) {
             entry.has_failed = true;
         }

@@ -16,8 +16,8 @@ use crate::time::{Instant, earliest};
 use crate::wire::membership::Ping;
 
 /// The retry delay for a contact is the time for which it has been missing, divided by this value.
-const RETRY_SHARE: u32 = 16;
-const MAX_RETRY_PAUSE: Duration = Duration::from_secs(60);
+const RETRY_DELAY_DIVISOR: u32 = 16;
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// How long a contact is also retried between rounds after it leaves. It may restart without its state, in which case
 /// it forms a separate cluster until another member contacts it.
 pub(crate) const RESTART_TIME: Duration = Duration::from_secs(30);
@@ -48,8 +48,8 @@ impl Entry {
         self.is_missing_contact() && self.state == State::Left && now < self.since + RESTART_TIME
     }
 
-    fn is_pause_over(&self, now: Instant) -> bool {
-        now >= self.asked_at + (now.since(self.since) / RETRY_SHARE).min(MAX_RETRY_PAUSE)
+    fn is_backoff_over(&self, now: Instant) -> bool {
+        now >= self.asked_at + (now.since(self.since) / RETRY_DELAY_DIVISOR).min(MAX_RETRY_DELAY)
     }
 }
 
@@ -68,7 +68,7 @@ impl<P: Peer> AddressBook<P> {
         }
     }
 
-    fn needs_a_name_urgently(&self) -> bool {
+    fn needs_contact_urgently(&self) -> bool {
         let mut names = self.entries.values().filter(|entry| entry.source.is_name()).peekable();
         self.timer.is_urgent && names.peek().is_some() && names.all(Entry::is_missing_contact)
     }
@@ -79,7 +79,7 @@ impl<P: Peer> AddressBook<P> {
         let eager_pause = retry / 3 * cx.table.live().len().div_ceil(EAGER_MEMBERS).max(1) as u32;
         let next = earliest([
             self.entries.values().any(|entry| entry.may_restart(cx.now)).then(|| cx.now + eager_pause),
-            self.needs_a_name_urgently().then(|| cx.now + retry),
+            self.needs_contact_urgently().then(|| cx.now + retry),
         ]);
         self.timer.early_at = next.and(earliest([self.timer.early_at, next]));
     }
@@ -90,8 +90,8 @@ impl<P: Peer> Membership<P> {
         let now = cx.now;
         if self.address_book.timer.early_at.take_if(|at| *at <= now).is_some() {
             self.address_book.plan(cx);
-            let is_urgent = self.address_book.needs_a_name_urgently();
-            self.ask_contact(cx, false, &|entry| entry.may_restart(now) || is_urgent && entry.source.is_name());
+            let is_urgent = self.address_book.needs_contact_urgently();
+            self.retry_contact(cx, false, &|entry| entry.may_restart(now) || is_urgent && entry.source.is_name());
         }
         if self.address_book.timer.round_at <= now {
             self.run_retry_round(cx);
@@ -108,13 +108,13 @@ impl<P: Peer> Membership<P> {
         if cx.table.live().len() == 1 {
             self.join_as_if_alone(cx);
         } else {
-            self.ask_contact(cx, false, &|entry| entry.is_missing_contact() && entry.is_pause_over(now));
+            self.retry_contact(cx, false, &|entry| entry.is_missing_contact() && entry.is_backoff_over(now));
         }
 
         if let Some(index) = self.ping_a_down_member(cx) {
             // If this node receives nothing, its datagrams may be blocked, and only a join gets a response over the
             // stream lane.
-            let needs_join = self.is_deaf(cx) && cx.config.transport.stream.is_some();
+            let needs_join = self.is_isolated(cx) && cx.config.transport.stream.is_some();
             // If both sides have declared each other down, an encrypted ping does not authenticate the sender
             // sufficiently. A join does, through its cookie.
             #[cfg(feature = "identities")]
@@ -135,11 +135,11 @@ impl<P: Peer> Membership<P> {
     /// Retries a contact regardless of backoff, and allows a merge. All contacts may have restarted and created a new
     /// cluster id.
     pub(crate) fn join_as_if_alone(&mut self, cx: &mut Cx<'_, P>) {
-        self.ask_contact(cx, true, &|entry| entry.source != AddressSource::Snapshot);
+        self.retry_contact(cx, true, &|entry| entry.source != AddressSource::Snapshot);
     }
 
     /// Sends a join request to the due contact that was tried least recently.
-    fn ask_contact(&mut self, cx: &mut Cx<'_, P>, is_alone: bool, is_due: &dyn Fn(&Entry) -> bool) {
+    fn retry_contact(&mut self, cx: &mut Cx<'_, P>, is_alone: bool, is_due: &dyn Fn(&Entry) -> bool) {
         let book = &mut self.address_book;
         let due = book.entries.iter_mut().filter(|(_, entry)| is_due(entry));
         let Some((addr, entry)) = due.min_by_key(|(_, entry)| entry.asked_at) else { return };

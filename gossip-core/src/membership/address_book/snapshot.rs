@@ -20,7 +20,7 @@ use crate::relay::Advert;
 use crate::time::Instant;
 
 /// Maximum number of snapshot members to which join requests are sent at startup.
-const ASKED_AT_ONCE: usize = 8;
+const INITIAL_JOINS: usize = 8;
 /// Maximum number of down or absent members in a snapshot. On restore, up to this many of its live members are also
 /// tracked as absent.
 const MAX_SAVED: usize = 64;
@@ -41,14 +41,14 @@ pub(super) struct Restored<P> {
     /// The restored members that have hints. They are kept after a member enters the table, because its profile arrives
     /// later.
     hinted: Vec<SavedMember<P>>,
-    forgotten_at: Instant,
+    expires_at: Instant,
     /// The cluster size before the restart, or 0 if the former members' ids are known.
     cluster_size: usize,
 }
 
 impl<P> Restored<P> {
     pub(super) fn new() -> Self {
-        Self { hinted: Vec::new(), forgotten_at: Instant::ZERO, cluster_size: 0 }
+        Self { hinted: Vec::new(), expires_at: Instant::ZERO, cluster_size: 0 }
     }
 }
 
@@ -69,19 +69,19 @@ impl<P: Peer> AddressBook<P> {
 
     /// Records that the list of former members now accounts for the absent ones.
     #[cfg(feature = "kv")]
-    pub(in crate::membership) fn note_names_known(&mut self) {
+    pub(in crate::membership) fn record_ids_known(&mut self) {
         self.restored.cluster_size = 0;
     }
 
     pub(in crate::membership) fn forget_remembered(&mut self, cx: &Cx<'_, P>, addr: &P) {
         if self.is_remembered(addr) {
-            self.set_state(cx, addr, State::Unmet);
+            self.set_state(cx, addr, State::Unseen);
         }
     }
 
     /// Returns a random absent address to retry. All of them expire `membership.forget_after` after startup.
     pub(super) fn random_remembered(&mut self, cx: &mut Cx<'_, P>) -> Option<P> {
-        if cx.now >= self.restored.forgotten_at {
+        if cx.now >= self.restored.expires_at {
             self.restored = Restored::new();
             for addr in self.remembered().cloned().collect::<Vec<_>>() {
                 self.forget_remembered(cx, &addr);
@@ -112,7 +112,7 @@ impl<P: Peer> Membership<P> {
         let live = table.indices().filter(|index| table.row(*index).status.is_live());
         let live = live.filter(|index| *index != ME).take(MAX_LIVE_SAVED);
         let mut down: Vec<_> = table.down().iter().map(|at| MemberIndex(*at)).collect();
-        sort_by_key(&mut down, |index| (Reverse(table.notes(*index).verdict().map(|verdict| verdict.at)), *index));
+        sort_by_key(&mut down, |index| (Reverse(table.state(*index).verdict().map(|verdict| verdict.at)), *index));
         let absent = self.address_book.remembered().map(|addr| (addr, self.restored_hints(addr)));
         let away = down.into_iter().map(entry).chain(absent);
         live.map(entry).chain(away.filter(|(addr, _)| table.find_addr(addr).is_none()).take(MAX_SAVED))
@@ -125,8 +125,8 @@ impl<P: Peer> Membership<P> {
         }
         let config = &cx.config.membership;
         // The live members come first in the list, but the snapshot does not record how many there are.
-        let random = (0..ASKED_AT_ONCE / 2).map(|_| &members[cx.rng.below(members.len())]);
-        let first = if members.len() <= ASKED_AT_ONCE { ASKED_AT_ONCE } else { ASKED_AT_ONCE / 2 };
+        let random = (0..INITIAL_JOINS / 2).map(|_| &members[cx.rng.below(members.len())]);
+        let first = if members.len() <= INITIAL_JOINS { INITIAL_JOINS } else { INITIAL_JOINS / 2 };
         let asked: Vec<_> = members.iter().take(first).chain(random).collect();
         for member in &asked {
             self.handshakes.begin(cx.now, &member.addr, Kind::Repeated, Merge::Never);
@@ -135,16 +135,16 @@ impl<P: Peer> Membership<P> {
         let back = &rest[rest.len().saturating_sub(MAX_SAVED)..];
         self.address_book.restored = Restored {
             hinted: front.iter().chain(back).chain(asked).filter(|saved| !saved.hints.is_empty()).cloned().collect(),
-            forgotten_at: cx.now + config.forget_after,
+            expires_at: cx.now + config.forget_after,
             cluster_size: members.len() + 1,
         };
 
         let entries = &mut self.address_book.entries;
         entries.retain(|_, entry| entry.source != AddressSource::Snapshot);
         for saved in front.iter().chain(back).filter(|saved| cx.table.rows().all(|row| row.addr != saved.addr)) {
-            let new = Entry::new(cx.now, AddressSource::Snapshot, State::Unmet);
+            let new = Entry::new(cx.now, AddressSource::Snapshot, State::Unseen);
             let entry = entries.entry(saved.addr.clone()).or_insert(new);
-            if !entry.was_met() {
+            if !entry.was_seen() {
                 entry.set_state(cx.now, State::Remembered);
             }
         }

@@ -15,7 +15,7 @@ use core::time::Duration;
 
 use gossip_collections::VecDeque;
 
-use super::suspicion::Case;
+use super::suspicion::Accusations;
 use crate::identity::Identity;
 use crate::membership::table::Table;
 use crate::membership::table::row::MemberIndex;
@@ -45,7 +45,7 @@ pub(in crate::membership) enum Stage {
 
 /// A report (*claim*) that a live member has failed or left. It is accepted if that member does not respond to pings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::membership) struct Claimed {
+pub(in crate::membership) struct PendingClaim {
     pub(in crate::membership) claim: Claim,
     pub(in crate::membership) member: Identity,
     pub(in crate::membership) incarnation: u64,
@@ -71,7 +71,7 @@ pub(in crate::membership) struct Helpers {
 pub(in crate::membership) struct Check {
     pub(in crate::membership) index: MemberIndex,
     pub(in crate::membership) member: Identity,
-    pub(in crate::membership) claim: Option<Claimed>,
+    pub(in crate::membership) claim: Option<PendingClaim>,
     /// When the first unacknowledged ping was sent, either by this node or by a member that reported the suspect.
     pub(in crate::membership) silent_since: Instant,
     /// When this node sent the first ping.
@@ -92,7 +92,7 @@ pub(in crate::membership) struct Check {
     pub(in crate::membership) last_response: Option<Instant>,
     pub(in crate::membership) helpers: Helpers,
     /// Suspicion reports from members that also got no ack.
-    pub(in crate::membership) case: Option<Box<Case>>,
+    pub(in crate::membership) accusations: Option<Box<Accusations>>,
 }
 
 impl Check {
@@ -134,8 +134,8 @@ impl Check {
         number.wrapping_sub(self.number) < self.pings_before_stall
     }
 
-    pub(in crate::membership) fn case(&mut self) -> &mut Case {
-        self.case.get_or_insert_default()
+    pub(in crate::membership) fn accusations(&mut self) -> &mut Accusations {
+        self.accusations.get_or_insert_default()
     }
 }
 
@@ -161,7 +161,7 @@ impl Checks {
         if self.open.len() >= MAX_CHECKS {
             return None;
         }
-        table.notes_mut(index).check = self.open.len() as u16;
+        table.state_mut(index).check = self.open.len() as u16;
         self.open.push(Check {
             index,
             member: table.row(index).member,
@@ -177,7 +177,7 @@ impl Checks {
             sent_at: [now; MAX_TIMED_PINGS],
             last_response: None,
             helpers: Helpers::default(),
-            case: None,
+            accusations: None,
         });
         self.wake_by(now);
         self.open.last_mut()
@@ -185,7 +185,7 @@ impl Checks {
 
     /// Closes the check of a member, if there is one.
     pub(in crate::membership) fn close<P: Peer>(&mut self, table: &mut Table<P>, index: MemberIndex) -> Option<Check> {
-        let at = core::mem::replace(&mut table.notes_mut(index).check, NONE);
+        let at = core::mem::replace(&mut table.state_mut(index).check, NONE);
         if at == NONE {
             return None;
         }
@@ -195,7 +195,7 @@ impl Checks {
             self.next_deadline = None;
         }
         if let Some(moved) = self.open.get(usize::from(at)) {
-            table.notes_mut(moved.index).check = at;
+            table.state_mut(moved.index).check = at;
         }
         Some(closed)
     }
@@ -230,7 +230,7 @@ impl Checks {
     }
 
     pub(in crate::membership) fn get<P: Peer>(&self, table: &Table<P>, index: MemberIndex) -> Option<&Check> {
-        self.open.get(usize::from(table.notes(index).check))
+        self.open.get(usize::from(table.state(index).check))
     }
 
     pub(in crate::membership) fn get_mut<P: Peer>(
@@ -238,7 +238,7 @@ impl Checks {
         table: &Table<P>,
         index: MemberIndex,
     ) -> Option<&mut Check> {
-        self.open.get_mut(usize::from(table.notes(index).check))
+        self.open.get_mut(usize::from(table.state(index).check))
     }
 
     /// Returns the check whose ping requests have this number.

@@ -13,13 +13,13 @@
 //! or has left, which this node verifies with its own pings. The other is a missed heartbeat: a ping can *promise* when
 //! its sender will ping again, and that ping did not arrive.
 //!
-//! An `index` identifies a member's table row. A node is *deaf* if it receives no packets from any member.
+//! An `index` identifies a member's table row. A node is *isolated* if it receives no packets from any member.
 //!
 //! See [`crate::membership`] for other terms, and [`crate::protocol::Cx`] for `cx` and the uplink.
 
 use core::time::Duration;
 
-use super::checks::{Claimed, Stage};
+use super::checks::{PendingClaim, Stage};
 use super::quorum::Evidence;
 use super::timing::{self, ack_timeout};
 use crate::lane::Lane;
@@ -71,7 +71,7 @@ impl<P: Peer> Membership<P> {
         // Promises are encoded in hundredths of a second, with 0 for none. `DEAF` means that this node receives no
         // packets.
         let to_hundredths = |time| u16::try_from(millis(time).div_ceil(10)).unwrap_or(0) % Ping::DEAF;
-        let promise_field = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
+        let promise_field = if self.is_isolated(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
         let to = Target::member(cx.table, index);
         self.intents.push(cx.stats, to, Intent::Ping { number, promise: promise_field });
     }
@@ -128,7 +128,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Sends the next ping that verifies a claim, or accepts the claim after the last one.
-    fn verify_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
+    fn verify_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) {
         let Some(check) = self.checks.get(cx.table, index) else { return };
         // Claims are verified without helpers, so they need more direct pings, especially on a lossy network.
         let max_pings = DIRECT_PINGS + timing::conclusive_pings(cx) / 4;
@@ -162,7 +162,7 @@ impl<P: Peer> Membership<P> {
         if check.is_some_and(|check| check.claim.is_some() && check.pings_sent == 1)
             && !self.false_verdicts.are_frequent(now)
         {
-            _ = packet.section(tag::UPDATES, |w| self.write_news(table, index, w));
+            _ = packet.section(tag::UPDATES, |w| self.write_update(table, index, w));
         }
     }
 
@@ -172,7 +172,7 @@ impl<P: Peer> Membership<P> {
         let Some(check) = self.checks.get(cx.table, index) else { return false };
         let timeout = ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
         let ack_due = check.silent_since.min(check.opened_at) + timeout;
-        check.last_response.is_some_and(|at| at > ack_due) || cx.table.notes(index).was_heard_after(ack_due)
+        check.last_response.is_some_and(|at| at > ack_due) || cx.table.state(index).was_heard_after(ack_due)
     }
 
     /// Records a response in the sender's open check. Even a late response proves that the sender can receive and send.
@@ -192,7 +192,7 @@ impl<P: Peer> Membership<P> {
         }
 
         let member = row.member;
-        cx.table.notes_mut(index).hear(cx.now);
+        cx.table.state_mut(index).record_ping(cx.now);
         if ping.promise > 0 {
             let expected = cx.now + Duration::from_millis(u64::from(ping.promise) * 10);
             self.promises.insert(index, member, expected, timing::promise_grace(cx, index));

@@ -40,7 +40,7 @@ const RELAY_SEARCH_ACK_TIMEOUTS: u32 = 4;
 /// Whether this node's event loop is so slow that a round would take several suspicion timeouts. In that case any
 /// recent response shows that the node is not isolated, and helpers and observers probe concurrently.
 fn is_loop_slow<P: Peer>(cx: &Cx<'_, P>) -> bool {
-    timing::turn_interval(cx) > cx.config.membership.probe_interval
+    timing::loop_interval(cx) > cx.config.membership.probe_interval
 }
 
 impl<P: Peer> Membership<P> {
@@ -112,8 +112,8 @@ impl<P: Peer> Membership<P> {
 
     /// Whether any member has responded during the last two iterations of a slow event loop.
     fn has_recent_response(&self, cx: &Cx<'_, P>) -> bool {
-        let lately = cx.now.saturating_sub(timing::turn_interval(cx) * 2);
-        self.responders.since(lately).next().is_some()
+        let recently = cx.now.saturating_sub(timing::loop_interval(cx) * 2);
+        self.responders.since(recently).next().is_some()
     }
 
     /// Selects the helpers for the next round. Random members cover the most paths, but recently responsive members are
@@ -127,8 +127,8 @@ impl<P: Peer> Membership<P> {
 
         let lacks_replies = check.helpers.rounds > 0 && usize::from(check.helpers.replies) < MIN_REPLIES;
         if lacks_replies || check.is_roll_call {
-            let lately = cx.now.saturating_sub(cx.config.membership.suspicion.patience + table.typical_round_trip());
-            helpers.extend(self.responders.since(lately).filter(|other| can_help(*other)).take(count));
+            let recently = cx.now.saturating_sub(cx.config.membership.suspicion.patience + table.typical_round_trip());
+            helpers.extend(self.responders.since(recently).filter(|other| can_help(*other)).take(count));
         }
         if !check.is_roll_call && table.row(index).status == Status::Alive {
             let random =
@@ -175,7 +175,7 @@ impl<P: Peer> Membership<P> {
 
         if is_connected && !awaits_relay {
             self.suspect(cx, index);
-        } else if awaits_relay || rounds < ROUNDS_BEFORE_ABSTENTION && timing::turn_interval(cx).is_zero() {
+        } else if awaits_relay || rounds < ROUNDS_BEFORE_ABSTENTION && timing::loop_interval(cx).is_zero() {
             self.ask_helpers(cx, index);
         } else {
             self.abstain(cx, index);
@@ -189,7 +189,7 @@ impl<P: Peer> Membership<P> {
         }
         if self.is_slow_but_alive(cx, index) {
             self.checks.close_unanswered(cx.table, cx.now, index);
-            return self.show_as_alive(cx, index);
+            return self.mark_alive(cx, index);
         }
 
         if cx.table.row(index).status == Status::Alive {
@@ -200,7 +200,7 @@ impl<P: Peer> Membership<P> {
                 "member suspected only here: other members are silent too, so this node may be cut off"
             );
         }
-        self.show_as_suspect(cx, index);
+        self.mark_suspect(cx, index);
         if let Some(check) = self.checks.get_mut(cx.table, index) {
             // The lost pings may be this node's fault, so restart the suspicion timeout.
             check.silent_since = cx.now;

@@ -99,7 +99,7 @@ mod tests {
                     (None, _) => _ = table.insert(&record, Status::Alive),
                     (Some(index), 0) if table.row(index).status == Status::Down => table.remove(index),
                     (Some(index), 0) => table.update(index, &record, Status::Down),
-                    (Some(index), 1) => table.set_doubt(index, round % 2 == 0),
+                    (Some(index), 1) => table.set_suspect(index, round % 2 == 0),
                     (Some(index), _) => table.update(index, &record, Status::Alive),
                 }
             }

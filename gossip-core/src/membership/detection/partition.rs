@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::timing;
 use crate::event::Event;
 use crate::membership::Membership;
-use crate::membership::updates::apply::ROSTER_MEMORY;
+use crate::membership::updates::apply::RECENT_FAILURE_WINDOW;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
@@ -119,12 +119,12 @@ impl Partition {
 impl<P: Peer> Membership<P> {
     /// Starts monitoring for a partition if enough members have failed, or if this node receives no packets.
     pub(in crate::membership) fn suspect_partition(&mut self, cx: &Cx<'_, P>) {
-        while self.recent_failures.front().is_some_and(|at| cx.now.since(*at) > ROSTER_MEMORY) {
+        while self.recent_failures.front().is_some_and(|at| cx.now.since(*at) > RECENT_FAILURE_WINDOW) {
             self.recent_failures.pop_front();
         }
         let live = cx.table.live().len();
         let split =
-            Split { reachable: if self.is_deaf(cx) { 1 } else { live }, roster: live + self.recent_failures.len() };
+            Split { reachable: if self.is_isolated(cx) { 1 } else { live }, roster: live + self.recent_failures.len() };
         if self.partition.next_check_at.is_none() && split.starts_partition() {
             self.partition.since = cx.now;
             self.partition.next_check_at = Some(cx.now + cx.config.membership.probe_interval);
@@ -138,9 +138,9 @@ impl<P: Peer> Membership<P> {
         }
         self.partition.next_check_at = Some(cx.now + cx.config.membership.probe_interval);
         let live = cx.table.live().len();
-        let reachable = if self.is_deaf(cx) { 1 } else { cx.table.alive() };
-        let begun = self.partition.since.as_micros().saturating_sub(ROSTER_MEMORY.as_micros() as u64);
-        let roster = live + cx.table.fallen_since(Instant::from_micros(begun));
+        let reachable = if self.is_isolated(cx) { 1 } else { cx.table.alive() };
+        let begun = self.partition.since.as_micros().saturating_sub(RECENT_FAILURE_WINDOW.as_micros() as u64);
+        let roster = live + cx.table.count_down_since(Instant::from_micros(begun));
         let settle_time = cx.config.membership.suspicion.patience;
         if let Some(event) = self.partition.observe(cx.now, Split { reachable, roster }, settle_time) {
             cx.events.push(event);
@@ -155,8 +155,8 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Whether this node has received nothing from any member for so long that it may be isolated.
-    pub(in crate::membership) fn is_deaf(&self, cx: &Cx<'_, P>) -> bool {
-        cx.now.since(self.last_heard_at) > timing::hearing_interval(cx) * 2
+    pub(in crate::membership) fn is_isolated(&self, cx: &Cx<'_, P>) -> bool {
+        cx.now.since(self.last_heard_at) > timing::expected_receive_interval(cx) * 2
     }
 }
 

@@ -13,9 +13,9 @@ use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
-use super::checks::{Check, Claimed, Stage};
+use super::checks::{Check, PendingClaim, Stage};
 use super::observers::{self, MAX_RANKED};
-use super::rate_limit::Allowance;
+use super::rate_limit::ReportLimiter;
 use super::timing::{self, ack_timeout};
 use crate::config::Safeguard;
 use crate::event::MemberChange;
@@ -32,9 +32,9 @@ use crate::wire::membership::Suspicion;
 const MAX_FAST_PINGS: u8 = 24;
 /// A node that decides alone extends its timeout for each member that could have confirmed, up to this many. The more
 /// members are unresponsive at the same time, the more likely it is that this node is at fault.
-const MAX_WITNESSES: usize = 5;
-/// Replaces [`MAX_WITNESSES`] if another member has also reported the suspect.
-const MAX_WITNESSES_IF_SECONDED: u32 = 2;
+const MAX_CONFIRMERS: usize = 5;
+/// Replaces [`MAX_CONFIRMERS`] if another member has also reported the suspect.
+const MAX_CONFIRMERS_IF_SECONDED: u32 = 2;
 
 /// How recent the evidence is that a member is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,24 +61,24 @@ impl<P: Peer> Membership<P> {
             silent_for = ?cx.now.since(check.silent_since),
             "member suspected: no ping was answered, directly or through other members"
         );
-        self.show_as_suspect(cx, index);
+        self.mark_suspect(cx, index);
         self.advance_suspicion(cx, index);
     }
 
     /// Marks a member as suspect in this node's own view.
-    pub(super) fn show_as_suspect(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+    pub(super) fn mark_suspect(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         if cx.table.row(index).status == Status::Alive {
-            cx.table.set_doubt(index, true);
-            self.tell(cx, index, MemberChange::Suspect);
+            cx.table.set_suspect(index, true);
+            self.emit_event(cx, index, MemberChange::Suspect);
         }
     }
 
     /// Marks a suspect as alive again.
-    pub(super) fn show_as_alive(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+    pub(super) fn mark_alive(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         if cx.table.row(index).status == Status::Suspect {
             explain!(INFO, member = %cx.table.row(index).member.id, "suspicion withdrawn: the member has answered");
-            cx.table.set_doubt(index, false);
-            self.tell(cx, index, MemberChange::Up);
+            cx.table.set_suspect(index, false);
+            self.emit_event(cx, index, MemberChange::Up);
         }
     }
 
@@ -87,10 +87,10 @@ impl<P: Peer> Membership<P> {
         let ranked = observers::ranked(cx.table, index, MAX_RANKED);
         let me = cx.me.id;
         let config = &cx.config.membership;
-        let patience = timing::suspicion_timeout(cx, index);
+        let timeout = timing::suspicion_timeout(cx, index);
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-        check.case().ranked = ranked;
-        check.case().accuse(cx.now, cx.table, me, patience);
+        check.accusations().ranked = ranked;
+        check.accusations().accuse(cx.now, cx.table, me, timeout);
 
         if self.is_slow_but_alive(cx, index) {
             return self.confirm_alive(cx, index, Evidence::Fresh);
@@ -103,27 +103,29 @@ impl<P: Peer> Membership<P> {
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         let to_tenths = |time| u8::try_from(millis(time) / 100).unwrap_or(u8::MAX);
         let silent = cx.now.since(check.silent_since);
-        let suspicion = Suspicion { suspect: check.member, age: to_tenths(silent), patience: to_tenths(patience) };
+        let suspicion = Suspicion { suspect: check.member, age: to_tenths(silent), patience: to_tenths(timeout) };
 
-        let case = check.case();
-        let is_fast_phase = case.pings < MAX_FAST_PINGS;
+        let accusations = check.accusations();
+        let is_fast_phase = accusations.pings < MAX_FAST_PINGS;
         // Notify the observers with the first ping, so that they start probing too. Repeat this about once per probe
         // interval while too few have confirmed, and shortly before the timeout expires.
-        let has_enough_accusers = case.accusers.len() >= case.needed(&config.suspicion, cx.table);
-        let is_decision_near = silent + config.probe_interval >= patience;
-        if case.pings == 0 || (case.pings % 4 == 0 || !is_fast_phase) && (is_decision_near || !has_enough_accusers) {
-            case.spares = case.spares.saturating_add(u8::from(!has_enough_accusers));
+        let has_enough_accusers = accusations.accusers.len() >= accusations.needed(&config.suspicion, cx.table);
+        let is_decision_near = silent + config.probe_interval >= timeout;
+        if accusations.pings == 0
+            || (accusations.pings % 4 == 0 || !is_fast_phase) && (is_decision_near || !has_enough_accusers)
+        {
+            accusations.spares = accusations.spares.saturating_add(u8::from(!has_enough_accusers));
             for observer in
-                case.observers_to_notify(&config.suspicion, cx.table).iter().filter(|observer| **observer != ME)
+                accusations.observers_to_notify(&config.suspicion, cx.table).iter().filter(|observer| **observer != ME)
             {
                 let to = Target::member(cx.table, *observer);
                 self.intents.push(cx.stats, to, Intent::Suspicion(suspicion));
             }
         }
-        case.pings = case.pings.saturating_add(1);
+        accusations.pings = accusations.pings.saturating_add(1);
 
         let pause = if is_fast_phase { config.probe_interval / 4 } else { config.probe_interval };
-        let decision = check.silent_since + patience;
+        let decision = check.silent_since + timeout;
         let next = cx.now + pause;
         check.deadline = if decision > cx.now { next.min(decision) } else { next };
         let until = check.deadline;
@@ -138,8 +140,8 @@ impl<P: Peer> Membership<P> {
             return false;
         }
         let config = &cx.config.membership.suspicion;
-        let patience = timing::suspicion_timeout(cx, index);
-        let Some(Check { stage: Stage::Suspected, silent_since, pings_sent, case: Some(case), .. }) =
+        let timeout = timing::suspicion_timeout(cx, index);
+        let Some(Check { stage: Stage::Suspected, silent_since, pings_sent, accusations: Some(accusations), .. }) =
             self.checks.get(cx.table, index)
         else {
             return false;
@@ -149,10 +151,11 @@ impl<P: Peer> Membership<P> {
         let excess_ack_timeout = timing::excess_ack_timeout(cx, index);
         let validity = cx.config.membership.probe_interval * 5 / 2 + excess_ack_timeout;
         let silent = cx.now.since(*silent_since);
-        let confirmed = case.confirmed(cx.now, cx.table, validity, silent);
-        let enough = !cx.config.keeps(Safeguard::Confirmations) || confirmed.len() >= case.needed(config, cx.table);
-        let enough = enough && silent >= patience && *pings_sent >= timing::conclusive_pings(cx);
-        let first_accuser = case.accusers.first().map(|accuser| accuser.by);
+        let confirmed = accusations.confirmed(cx.now, cx.table, validity, silent);
+        let enough =
+            !cx.config.keeps(Safeguard::Confirmations) || confirmed.len() >= accusations.needed(config, cx.table);
+        let enough = enough && silent >= timeout && *pings_sent >= timing::conclusive_pings(cx);
+        let first_accuser = accusations.accusers.first().map(|accuser| accuser.by);
         if !enough || self.repair.estimated_live(cx.table) > cx.table.live().len() {
             return false;
         }
@@ -167,20 +170,20 @@ impl<P: Peer> Membership<P> {
             return false;
         }
         let Some(check) = self.checks.get(cx.table, index) else { return false };
-        let witnesses = self.repair.estimated_live(cx.table).saturating_sub(2).min(MAX_WITNESSES) as u32;
-        let per_witness = timing::witness_timeout(cx);
-        let time_for_helpers = timing::excess_ack_timeout(cx, index) * witnesses.min(2);
+        let confirmers = self.repair.estimated_live(cx.table).saturating_sub(2).min(MAX_CONFIRMERS) as u32;
+        let per_confirmer = timing::confirmer_timeout(cx);
+        let time_for_helpers = timing::excess_ack_timeout(cx, index) * confirmers.min(2);
         // A second accuser makes a local fault less likely. The other observers may be isolated, or may not know the
         // member.
-        let is_seconded = check.case.as_ref().is_some_and(|case| case.accusers.len() > 1);
-        let witnesses = if is_seconded { witnesses.min(MAX_WITNESSES_IF_SECONDED) } else { witnesses };
-        let mut wait = timing::suspicion_timeout(cx, index) + per_witness * witnesses + time_for_helpers;
+        let is_seconded = check.accusations.as_ref().is_some_and(|accusations| accusations.accusers.len() > 1);
+        let confirmers = if is_seconded { confirmers.min(MAX_CONFIRMERS_IF_SECONDED) } else { confirmers };
+        let mut wait = timing::suspicion_timeout(cx, index) + per_confirmer * confirmers + time_for_helpers;
         // If another unresponsive member has just recovered, a partition may be healing.
-        if cx.now.since(self.minority.returned_at()) < cx.config.membership.suspicion.patience {
-            wait += per_witness;
+        if cx.now.since(self.minority.recovered_at()) < cx.config.membership.suspicion.patience {
+            wait += per_confirmer;
         }
         // Packet loss is not a plausible explanation if this node receives nothing at all.
-        let may_be_loss = check.pings_sent < timing::conclusive_pings(cx) && !self.is_deaf(cx);
+        let may_be_loss = check.pings_sent < timing::conclusive_pings(cx) && !self.is_isolated(cx);
         if check.age(cx.now) < wait || may_be_loss {
             return false;
         }
@@ -191,7 +194,7 @@ impl<P: Peer> Membership<P> {
 
     /// Starts verifying a claim that a member is down or has left. It is accepted if the member does not respond to
     /// this node either.
-    pub(in crate::membership) fn on_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
+    pub(in crate::membership) fn on_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) {
         if self.checks.get(cx.table, index).is_none() {
             self.probe(cx, index, None);
         }
@@ -203,7 +206,7 @@ impl<P: Peer> Membership<P> {
             // Forward the claim immediately, unless many have been false or this node may be partitioned. Receivers
             // discard it if the member responds to them.
             if !self.false_verdicts.are_frequent(cx.now) && !self.is_in_minority(cx.table) {
-                self.spread(cx, index);
+                self.queue_update(cx, index);
             }
         }
     }
@@ -219,12 +222,17 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Marks a member as down or left, as another member has claimed.
-    pub(in crate::membership) fn accept_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
-        let case = self.checks.close(cx.table, index).and_then(|check| check.case);
-        self.enter(cx, index, claimed);
-        if let (Some(case), Some(verdict)) = (case, cx.table.notes_mut(index).verdict_mut()) {
-            verdict.accused = case.accusers.first().map(|accuser| accuser.by);
-            verdict.confirmed = case.accusers.iter().map(|accuser| accuser.by).collect();
+    pub(in crate::membership) fn accept_claim(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        index: MemberIndex,
+        claimed: PendingClaim,
+    ) {
+        let accusations = self.checks.close(cx.table, index).and_then(|check| check.accusations);
+        self.apply_claim(cx, index, claimed);
+        if let (Some(accusations), Some(verdict)) = (accusations, cx.table.state_mut(index).verdict_mut()) {
+            verdict.accused = accusations.accusers.first().map(|accuser| accuser.by);
+            verdict.confirmed = accusations.accusers.iter().map(|accuser| accuser.by).collect();
         }
     }
 
@@ -237,7 +245,7 @@ impl<P: Peer> Membership<P> {
             self.updates.remove(index);
             cx.stats.claims_dismissed += 1;
             self.false_verdicts.record(cx.now);
-            cx.table.notes_mut(index).trouble_mut().dismissed = fresh.then_some(cx.now);
+            cx.table.state_mut(index).health_mut().dismissed = fresh.then_some(cx.now);
         }
         if check.is_roll_call {
             self.roll_call.count_answer();
@@ -245,17 +253,20 @@ impl<P: Peer> Membership<P> {
         self.withdraw_suspicion(cx, index, &check);
 
         let member = check.member;
-        let case = check.case.take();
+        let accusations = check.accusations.take();
         // Keep waiting for the ack. It is the only way to measure a slow member whose path probes or helpers respond
         // first.
         if check.stage != Stage::Direct {
             self.checks.await_late_acks(cx.now, check);
         }
 
-        let Some(case) = case.filter(|_| fresh) else { return };
-        let notified =
-            if case.pings > 0 { case.observers_to_notify(&cx.config.membership.suspicion, cx.table) } else { &[] };
-        let accusers = case.accusers.iter().filter_map(|accuser| cx.table.find(accuser.by));
+        let Some(accusations) = accusations.filter(|_| fresh) else { return };
+        let notified = if accusations.pings > 0 {
+            accusations.observers_to_notify(&cx.config.membership.suspicion, cx.table)
+        } else {
+            &[]
+        };
+        let accusers = accusations.accusers.iter().filter_map(|accuser| cx.table.find(accuser.by));
         let veto_receivers = notified.iter().copied().chain(accusers.filter(|at| !notified.contains(at)));
         for at in veto_receivers.filter(|at| *at != ME) {
             if let Some(row) = cx.table.get(at) {
@@ -272,12 +283,12 @@ impl<P: Peer> Membership<P> {
         if check.stage == Stage::Suspected
             && cx.now.since(check.silent_since) * 2 >= timing::suspicion_timeout(cx, index)
         {
-            cx.table.notes_mut(index).trouble_mut().refutations.record(cx.now);
+            cx.table.state_mut(index).health_mut().refutations.record(cx.now);
         }
         if check.age(cx.now) >= cx.config.membership.suspicion.patience {
-            self.minority.note_return(cx.now);
+            self.minority.record_recovery(cx.now);
         }
-        self.show_as_alive(cx, index);
+        self.mark_alive(cx, index);
     }
 
     /// Handles another member's suspicion report. Only the suspect's observers act on it.
@@ -291,7 +302,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let to = Target::to(from.addr.clone());
-        if suspicion.suspect == *cx.me || is_only_late(cx, suspicion.suspect) {
+        if suspicion.suspect == *cx.me || is_known_slow(cx, suspicion.suspect) {
             if Self::take_suspicion_token(cx, from) {
                 self.intents.push(cx.stats, to, Intent::Veto(suspicion.suspect));
             }
@@ -306,7 +317,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
 
-        if self.checks.get(cx.table, index).is_none_or(|check| check.case.is_none()) {
+        if self.checks.get(cx.table, index).is_none_or(|check| check.accusations.is_none()) {
             let ranked = observers::ranked(cx.table, index, MAX_RANKED);
             if !ranked.contains(&ME) {
                 return;
@@ -323,7 +334,7 @@ impl<P: Peer> Membership<P> {
                 }
             }
             let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-            check.case().ranked = ranked;
+            check.accusations().ranked = ranked;
         }
 
         // This process has just stalled, so the report may be stale. It triggers a ping, but does not count as a
@@ -340,26 +351,26 @@ impl<P: Peer> Membership<P> {
             return;
         }
 
-        let patience = timing::suspicion_timeout(cx, index);
-        let refutations = cx.table.notes(index).refutations();
+        let timeout = timing::suspicion_timeout(cx, index);
+        let refutations = cx.table.state(index).refutations();
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         // Other members' reports can account for at most half of the suspicion timeout.
-        let age = Duration::from_millis(u64::from(suspicion.age) * 100).min(patience / 2);
+        let age = Duration::from_millis(u64::from(suspicion.age) * 100).min(timeout / 2);
         let silent_since = cx.now.saturating_sub(age);
         // If the suspect has proved to be alive since the reported time, the report refers to an earlier outage.
         if !refutations.was_refuted_after(silent_since) {
             check.silent_since = check.silent_since.min(silent_since);
         }
-        let accuser_patience = Duration::from_millis(u64::from(suspicion.patience) * 100);
+        let accuser_timeout = Duration::from_millis(u64::from(suspicion.patience) * 100);
         // Defer the decision until the next ping, because a process that has stalled reads many stale reports in a
         // burst.
-        check.case().accuse(cx.now, cx.table, from.sender.id, accuser_patience);
+        check.accusations().accuse(cx.now, cx.table, from.sender.id, accuser_timeout);
     }
 
     /// Charges a suspicion to its sender's rate limit. Returns whether this node may send a packet in response.
     fn take_suspicion_token(cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let accuser = cx.table.find_addr(from.addr).or(from.row).unwrap_or(ME);
-        cx.table.notes_mut(accuser).trouble_mut().suspicions.take(cx.now, Allowance::SUSPICIONS)
+        cx.table.state_mut(accuser).health_mut().suspicions.take(cx.now, ReportLimiter::SUSPICIONS)
     }
 
     /// Handles a veto, which reports that a suspect has responded to another member.
@@ -368,7 +379,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let Some(index) = cx.table.find(member.id) else { return };
-        if self.checks.get(cx.table, index).is_some_and(|check| check.member == member && check.case.is_some()) {
+        if self.checks.get(cx.table, index).is_some_and(|check| check.member == member && check.accusations.is_some()) {
             cx.stats.vetoes += 1;
             self.confirm_alive(cx, index, Evidence::Stale);
         }
@@ -376,13 +387,13 @@ impl<P: Peer> Membership<P> {
 }
 
 /// Whether a member is known to respond slowly, and has recently pinged this node.
-fn is_only_late<P: Peer>(cx: &Cx<'_, P>, member: Identity) -> bool {
+fn is_known_slow<P: Peer>(cx: &Cx<'_, P>, member: Identity) -> bool {
     let Some(index) = cx.table.find(member.id) else { return false };
-    let patience = cx.config.membership.suspicion.patience;
+    let timeout = cx.config.membership.suspicion.patience;
     // If all responses are late, this node may be the slow one, in which case the last ping is already a round trip
     // old.
-    let lately = cx.now.saturating_sub(patience.saturating_sub(cx.table.typical_round_trip()));
+    let recently = cx.now.saturating_sub(timeout.saturating_sub(cx.table.typical_round_trip()));
     cx.table.live_row(index).is_some_and(|row| row.member == member)
         && timing::is_peer_delayed(cx, index)
-        && cx.table.notes(index).was_heard_after(lately)
+        && cx.table.state(index).was_heard_after(recently)
 }

@@ -7,9 +7,9 @@ use crate::time::{Instant, Throttle};
 /// A token bucket for one member's failure reports. A real mass failure is reported by many members and is therefore
 /// unaffected, whereas a single member that fabricates failures is soon ignored.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::membership) struct Allowance(Throttle);
+pub(in crate::membership) struct ReportLimiter(Throttle);
 
-impl Allowance {
+impl ReportLimiter {
     const BURST: u32 = 32;
     /// Refill interval for reports that a member is down. These are expensive, because they are gossiped to all
     /// members.

@@ -27,12 +27,12 @@ pub(in crate::membership) struct Accuser {
     /// When the accuser last reported the suspect.
     at: Instant,
     /// The accuser's suspicion timeout. Its report counts only once the suspect has been unresponsive for this long.
-    patience: Duration,
+    timeout: Duration,
 }
 
 /// The evidence that a member is unresponsive.
 #[derive(Debug, Default)]
-pub(in crate::membership) struct Case {
+pub(in crate::membership) struct Accusations {
     /// The members whose probes failed, which can include this node.
     pub(super) accusers: SmallVec<[Accuser; 4]>,
     /// The members whose confirmations count, in rank order: first the observers, then the spares.
@@ -43,10 +43,10 @@ pub(in crate::membership) struct Case {
     pub(super) spares: u8,
 }
 
-impl Case {
+impl Accusations {
     /// Records that `by` got no ack. If the list is full, an observer replaces an accuser that is not an observer.
-    pub(super) fn accuse<P: Peer>(&mut self, now: Instant, table: &Table<P>, by: NodeId, patience: Duration) {
-        let accuser = Accuser { by, at: now, patience };
+    pub(super) fn accuse<P: Peer>(&mut self, now: Instant, table: &Table<P>, by: NodeId, timeout: Duration) {
+        let accuser = Accuser { by, at: now, timeout };
         let position = self.accusers.iter().position(|accuser| accuser.by == by);
         if position.is_none() && self.accusers.len() < MAX_ACCUSERS {
             return self.accusers.push(accuser);
@@ -79,7 +79,7 @@ impl Case {
         silent: Duration,
     ) -> SmallVec<[NodeId; 4]> {
         let counts = |accuser: &&Accuser| {
-            now.since(accuser.at) <= validity && silent >= accuser.patience && self.is_observer(table, accuser.by)
+            now.since(accuser.at) <= validity && silent >= accuser.timeout && self.is_observer(table, accuser.by)
         };
         self.accusers.iter().filter(counts).map(|accuser| accuser.by).collect()
     }
@@ -104,35 +104,35 @@ mod tests {
 
     /// Returns a table that contains only this node, the node's id, and an empty case with the node as its only
     /// observer.
-    fn observed_by_me() -> (Table<u64>, NodeId, Case) {
+    fn observed_by_me() -> (Table<u64>, NodeId, Accusations) {
         let mut rng = crate::random::Rng::new([1; 32]);
         let me = crate::identity::Identity::new(NodeId::from_name("me"), 1);
         let table = Table::new(crate::wire::ClusterKey::new(""), &mut rng, me, 1, Duration::ZERO);
-        (table, me.id, Case { ranked: [crate::membership::ME].into_iter().collect(), ..Case::default() })
+        (table, me.id, Accusations { ranked: [crate::membership::ME].into_iter().collect(), ..Accusations::default() })
     }
 
     #[test]
     fn who_is_more_patient_than_the_suspect_was_silent_does_not_count() {
-        let (table, me, mut case) = observed_by_me();
-        case.accuse(at(9), &table, me, Duration::from_secs(5));
+        let (table, me, mut accusations) = observed_by_me();
+        accusations.accuse(at(9), &table, me, Duration::from_secs(5));
         let confirmed =
-            |now, silent| case.confirmed(at(now), &table, Duration::from_secs(2), Duration::from_secs(silent));
+            |now, silent| accusations.confirmed(at(now), &table, Duration::from_secs(2), Duration::from_secs(silent));
         assert_eq!([(9, 4), (9, 5), (11, 5), (12, 5)].map(|(now, silent)| confirmed(now, silent).len()), [0, 1, 1, 0]);
     }
 
     #[test]
     fn an_observer_is_heard_however_many_others_accuse() {
-        let (table, me, mut case) = observed_by_me();
-        (1..=100).for_each(|other| case.accuse(at(9), &table, NodeId::from_bytes([other; 16]), Duration::ZERO));
-        case.accuse(at(9), &table, me, Duration::ZERO);
-        assert_eq!(case.confirmed(at(9), &table, Duration::from_secs(1), Duration::ZERO).as_slice(), [me]);
-        assert_eq!(case.accusers.len(), MAX_ACCUSERS);
+        let (table, me, mut accusations) = observed_by_me();
+        (1..=100).for_each(|other| accusations.accuse(at(9), &table, NodeId::from_bytes([other; 16]), Duration::ZERO));
+        accusations.accuse(at(9), &table, me, Duration::ZERO);
+        assert_eq!(accusations.confirmed(at(9), &table, Duration::from_secs(1), Duration::ZERO).as_slice(), [me]);
+        assert_eq!(accusations.accusers.len(), MAX_ACCUSERS);
     }
 
     #[test]
     fn spare_observers_are_asked_as_time_goes_on() {
         let config = MembershipConfig::default().suspicion;
-        let mut case = Case { ranked: (1..=10).map(MemberIndex).collect(), ..Case::default() };
+        let mut accusations = Accusations { ranked: (1..=10).map(MemberIndex).collect(), ..Accusations::default() };
         let mut rng = crate::random::Rng::new([1; 32]);
         let identity = |at: u8| crate::identity::Identity::new(NodeId::from_bytes([at; 16]), 1);
         let mut table = Table::new(crate::wire::ClusterKey::new(""), &mut rng, identity(0), 0_u64, Duration::ZERO);
@@ -143,8 +143,8 @@ mod tests {
             table.insert(&record, status);
         }
         let told = [0, 2, 3, 9].map(|spares| {
-            case.spares = spares;
-            case.observers_to_notify(&config, &table).len()
+            accusations.spares = spares;
+            accusations.observers_to_notify(&config, &table).len()
         });
         // One of the first five observers is suspected itself.
         assert_eq!(told, [6, 9, 10, 10]);

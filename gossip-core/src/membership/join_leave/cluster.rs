@@ -16,15 +16,15 @@ use crate::time::Instant;
 use crate::wire::{Writer, read_peer, tag};
 
 /// One ping in this many carries the cluster id.
-const PINGS_PER_IDENTITY: u32 = 16;
+const PINGS_PER_CLUSTER_ID: u32 = 16;
 /// Flag: the sender's application configured the receiver as a contact.
-const ASKED_FOR: u8 = 1;
+const IS_CONTACT: u8 = 1;
 
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Cluster {
     id: Option<u64>,
     /// The sender and content of the most recent CLUSTER section.
-    told: Option<(Identity, Claim)>,
+    received: Option<(Identity, ClusterSection)>,
     /// The most recently rejected joiner.
     refused: Option<NodeId>,
     /// Whether the last address observed by a contact differed from the advertised one.
@@ -35,9 +35,9 @@ pub(in crate::membership) struct Cluster {
 
 /// The content of a CLUSTER section: the sender's cluster id, and whether it has this node as a contact.
 #[derive(Clone, Copy, Debug)]
-struct Claim {
+struct ClusterSection {
     id: Option<u64>,
-    asked_for: bool,
+    is_contact: bool,
 }
 
 impl<P: Peer> Membership<P> {
@@ -60,7 +60,7 @@ impl<P: Peer> Membership<P> {
     /// Writes the CLUSTER section.
     pub(in crate::membership) fn write_cluster(&self, to: &P, packet: &mut Writer<'_>) {
         let merges = self.handshakes.get(to).is_some_and(|handshake| handshake.merge == Merge::Always);
-        let flags = if merges { ASKED_FOR } else { 0 };
+        let flags = if merges { IS_CONTACT } else { 0 };
         _ = packet.section(tag::CLUSTER, |w| {
             w.u8(flags)?;
             w.u64(self.cluster.id.unwrap_or_default())
@@ -69,7 +69,7 @@ impl<P: Peer> Membership<P> {
 
     /// Adds the CLUSTER section to a fraction of the pings.
     pub(in crate::membership) fn write_cluster_rarely(&self, number: u32, to: &P, packet: &mut Writer<'_>) {
-        if number % PINGS_PER_IDENTITY == 0 && self.cluster.id.is_some() {
+        if number % PINGS_PER_CLUSTER_ID == 0 && self.cluster.id.is_some() {
             self.write_cluster(to, packet);
         }
     }
@@ -85,7 +85,7 @@ impl<P: Peer> Membership<P> {
             (tag::CLUSTER, [flags, id @ ..]) => {
                 let Ok(id) = id.try_into().map(u64::from_be_bytes) else { return };
                 let id = Some(id).filter(|id| *id != 0);
-                self.cluster.told = Some((from.sender, Claim { id, asked_for: flags & ASKED_FOR != 0 }));
+                self.cluster.received = Some((from.sender, ClusterSection { id, is_contact: flags & IS_CONTACT != 0 }));
                 if from.row.is_some_and(|row| cx.table.is_live_at(row, from.addr)) {
                     self.learn_cluster(id);
                 }
@@ -108,7 +108,7 @@ impl<P: Peer> Membership<P> {
     fn seen_at(&mut self, cx: &mut Cx<'_, P>, observed: P) {
         let advertised = cx.table.row(crate::membership::ME).addr.clone();
         // Behind NAT, one of the contacts may be this node's own external address.
-        self.address_book.note_member(cx, &observed);
+        self.address_book.record_member(cx, &observed);
         let differs = observed != advertised;
         if core::mem::replace(&mut self.cluster.seen, differs) != differs {
             cx.events.push(Event::SeenAt { observed, advertised });
@@ -118,13 +118,13 @@ impl<P: Peer> Membership<P> {
     /// Whether to accept a joiner that has proved its address. A joiner from another cluster is rejected, unless either
     /// side has the other as a contact or the joiner is a known member that has returned.
     pub(in crate::membership) fn admits_joiner(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
-        let told = self.cluster.told.take().filter(|(sender, _)| *sender == from.sender);
-        let Some((_, told)) = told else { return true };
+        let received = self.cluster.received.take().filter(|(sender, _)| *sender == from.sender);
+        let Some((_, received)) = received else { return true };
         // Parts of a cluster that restart without the saved cluster id each create a new one.
         let remembered = !self.cluster.resumed && self.address_book.is_remembered(from.addr);
         let known = remembered || cx.table.find(from.sender.id).is_some();
-        if told.id == self.cluster.id || told.asked_for || known || self.address_book.is_named(from.addr) {
-            self.learn_cluster(told.id);
+        if received.id == self.cluster.id || received.is_contact || known || self.address_book.is_named(from.addr) {
+            self.learn_cluster(received.id);
             return true;
         }
         if self.cluster.refused.replace(from.sender.id) != Some(from.sender.id) {
@@ -152,7 +152,7 @@ impl<P: Peer> Membership<P> {
 
     /// Merges in the id of the cluster that has accepted this node.
     pub(in crate::membership) fn joined_cluster(&mut self, from: &Source<'_, P>) {
-        let told = self.cluster.told.take().filter(|(sender, _)| *sender == from.sender);
-        self.learn_cluster(told.and_then(|(_, told)| told.id));
+        let received = self.cluster.received.take().filter(|(sender, _)| *sender == from.sender);
+        self.learn_cluster(received.and_then(|(_, received)| received.id));
     }
 }

@@ -11,7 +11,7 @@ use crate::random::Rng;
 use crate::time::Instant;
 
 /// The length of a cookie epoch. A cookie is valid in the epoch in which it was issued, and in the next one.
-const COOKIE_LIFE: Duration = Duration::from_secs(30);
+const COOKIE_EPOCH: Duration = Duration::from_secs(30);
 
 /// Issues and verifies cookies. A cookie is SipHash-2-4 of the address, id and epoch, keyed with this node's secret.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Cookies {
         self.cookie(epoch(now), addr, id)
     }
 
-    pub(in crate::membership) fn proves<P: Peer>(&self, now: Instant, addr: &P, id: NodeId, cookie: u64) -> bool {
+    pub(in crate::membership) fn verify<P: Peer>(&self, now: Instant, addr: &P, id: NodeId, cookie: u64) -> bool {
         let epoch = epoch(now);
         cookie == self.cookie(epoch, addr, id) || cookie == self.cookie(epoch.wrapping_sub(1), addr, id)
     }
@@ -49,7 +49,7 @@ impl Cookies {
 }
 
 fn epoch(now: Instant) -> u64 {
-    now.as_micros() / COOKIE_LIFE.as_micros() as u64
+    now.as_micros() / COOKIE_EPOCH.as_micros() as u64
 }
 
 #[cfg(test)]
@@ -65,11 +65,11 @@ mod tests {
         let cookies = Cookies::new(&mut Rng::new([1; 32]));
         let id = NodeId::from_name("a");
         let cookie = cookies.make(at(100), &7_u64, id);
-        assert!(cookies.proves(at(100), &7_u64, id, cookie));
-        assert!(cookies.proves(at(120), &7_u64, id, cookie));
-        assert!(!cookies.proves(at(170), &7_u64, id, cookie));
-        assert!(!cookies.proves(at(100), &8_u64, id, cookie));
-        assert!(!cookies.proves(at(100), &7_u64, NodeId::from_name("b"), cookie));
-        assert!(!cookies.proves(at(100), &7_u64, id, 0));
+        assert!(cookies.verify(at(100), &7_u64, id, cookie));
+        assert!(cookies.verify(at(120), &7_u64, id, cookie));
+        assert!(!cookies.verify(at(170), &7_u64, id, cookie));
+        assert!(!cookies.verify(at(100), &8_u64, id, cookie));
+        assert!(!cookies.verify(at(100), &7_u64, NodeId::from_name("b"), cookie));
+        assert!(!cookies.verify(at(100), &7_u64, id, 0));
     }
 }

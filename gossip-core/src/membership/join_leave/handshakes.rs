@@ -11,11 +11,11 @@ use crate::time::Instant;
 pub(in crate::membership) const MAX_HANDSHAKES: usize = 64;
 /// Number of attempts per contact before exponential backoff starts, and the maximum number of doublings. The backoff
 /// matters because many members may join through one contact on a slow link.
-const BRISK: u32 = 3;
+const ATTEMPTS_BEFORE_BACKOFF: u32 = 3;
 const MAX_DOUBLINGS: u32 = 2;
 /// Maximum wait for a contact's second response, in units of `join_retry`. The first response may have been slow only
 /// because the contact was down.
-const LONGEST_WAIT: u32 = 8;
+const MAX_RESPONSE_WAIT: u32 = 8;
 /// Number of retries that reuse a cookie, so that one lost packet does not restart the handshake. Later retries omit
 /// it, because a contact that has restarted may be unable to decrypt requests that have a cookie.
 const COOKIE_REPEATS: u8 = 2;
@@ -98,7 +98,7 @@ impl<P: Clone + Eq> Handshakes<P> {
             self.open.remove(lesser);
         }
         if kind != Kind::Single {
-            self.hurry(now);
+            self.reset_backoff(now);
         }
         let addr = addr.clone();
         self.open.push(Handshake { addr, kind, merge, began_at: now, asked_at: None, cookie: 0, cookie_repeats: 0 });
@@ -110,7 +110,7 @@ impl<P: Clone + Eq> Handshakes<P> {
     }
 
     /// Resets the backoff, so that the next retry is due immediately.
-    pub(in crate::membership) fn hurry(&mut self, now: Instant) {
+    pub(in crate::membership) fn reset_backoff(&mut self, now: Instant) {
         self.turn_at = Some(now);
         self.turns = 0;
     }
@@ -146,7 +146,7 @@ impl<P: Clone + Eq> Handshakes<P> {
         // Before the backoff starts, each address is tried once per `join_retry`, however many there are.
         let waiting = self.open.iter().filter(|handshake| handshake.is_repeated()).count() as u32;
         self.turns = self.turns.saturating_add(1);
-        let doublings = (self.turns / waiting).saturating_sub(BRISK).min(MAX_DOUBLINGS);
+        let doublings = (self.turns / waiting).saturating_sub(ATTEMPTS_BEFORE_BACKOFF).min(MAX_DOUBLINGS);
         self.turn_at = Some(now + config.join_retry / waiting * (1 << doublings));
 
         let handshake = &mut self.open[at];
@@ -159,7 +159,7 @@ impl<P: Clone + Eq> Handshakes<P> {
     /// Stores a cookie, and returns whether to respond to it. Only the first cookie after a JOIN is used, because a
     /// slow contact sends one for every retry. Its next response may take just as long, so retries are postponed
     /// accordingly.
-    pub(in crate::membership) fn takes_cookie(
+    pub(in crate::membership) fn accept_cookie(
         &mut self,
         now: Instant,
         config: &MembershipConfig,
@@ -170,7 +170,7 @@ impl<P: Clone + Eq> Handshakes<P> {
         let Some(asked_at) = handshake.asked_at.take() else { return false };
         handshake.cookie = cookie;
         handshake.cookie_repeats = COOKIE_REPEATS;
-        let wait = (now.since(asked_at) * 3 / 2).min(config.join_retry * LONGEST_WAIT);
+        let wait = (now.since(asked_at) * 3 / 2).min(config.join_retry * MAX_RESPONSE_WAIT);
         self.turn_at = self.turn_at.map(|at| at.max(now + wait));
         true
     }
@@ -227,7 +227,7 @@ mod tests {
         let (mut handshakes, config) = begun(Kind::Single, 1);
         handshakes.get_mut(&1).unwrap().asked_at = Some(at(0));
         assert_eq!((handshakes.poll_failed(at(9), &config), handshakes.poll_turn(at(9), &config)), (None, None));
-        assert!(handshakes.takes_cookie(at(9), &config, &1, 9));
+        assert!(handshakes.accept_cookie(at(9), &config, &1, 9));
         assert!(handshakes.poll_failed(at(10), &config).is_none() && handshakes.get(&1).is_none());
     }
 
@@ -236,10 +236,10 @@ mod tests {
         let (mut handshakes, config) = begun(Kind::Reported, 1);
         let moment = |units: u32| at(0) + config.join_retry * units;
         assert_eq!([0, 1].map(|units| handshakes.poll_turn(moment(units), &config)), [Some((1, 0)); 2]);
-        assert_eq!([(); 2].map(|()| handshakes.takes_cookie(moment(2), &config, &1, 9)), [true, false]);
+        assert_eq!([(); 2].map(|()| handshakes.accept_cookie(moment(2), &config, &1, 9)), [true, false]);
         assert_eq!(handshakes.poll_timeout(), Some(moment(5)));
         assert_eq!(handshakes.poll_turn(moment(5), &config), Some((1, 9)));
-        assert!(handshakes.takes_cookie(moment(30), &config, &1, 9));
+        assert!(handshakes.accept_cookie(moment(30), &config, &1, 9));
         assert_eq!(handshakes.poll_timeout(), Some(moment(38)), "the contact was down for a while");
     }
 
@@ -247,7 +247,7 @@ mod tests {
     fn a_cookie_is_repeated_twice() {
         let (mut handshakes, config) = begun(Kind::Reported, 1);
         assert_eq!(handshakes.poll_turn(at(0), &config), Some((1, 0)));
-        assert!(handshakes.takes_cookie(at(0), &config, &1, 9));
+        assert!(handshakes.accept_cookie(at(0), &config, &1, 9));
         assert_eq!([2, 4, 6].map(|now| handshakes.poll_turn(at(now), &config).unwrap().1), [9, 9, 0]);
     }
 

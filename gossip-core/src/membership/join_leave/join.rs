@@ -18,19 +18,19 @@ pub(in crate::membership) struct Joining<P> {
     unknown_sender: Option<UnknownSender<P>>,
     /// The address of the last member that was sent a join request because this node had missed its restart.
     pub(in crate::membership) restarted: Option<P>,
-    pub(in crate::membership) company: Company,
+    pub(in crate::membership) peer_status: PeerStatus,
 }
 
 /// This node's connectivity to its peers when it last sent a join request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::membership) enum Company {
+pub(in crate::membership) enum PeerStatus {
     /// The node had no live peers for this many consecutive requests.
-    None {
-        questions: u8,
+    NoPeers {
+        attempts: u8,
     },
     /// The node had live peers, but was receiving nothing from them.
-    Unheard,
-    Heard,
+    Isolated,
+    Connected,
 }
 
 /// An unknown node that has probed this one.
@@ -44,7 +44,7 @@ struct UnknownSender<P> {
 
 impl<P: Peer> Joining<P> {
     pub(in crate::membership) fn new() -> Self {
-        Self { unknown_sender: None, restarted: None, company: Company::None { questions: 0 } }
+        Self { unknown_sender: None, restarted: None, peer_status: PeerStatus::NoPeers { attempts: 0 } }
     }
 
     pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
@@ -94,7 +94,7 @@ impl<P: Peer> Membership<P> {
         if !self.is_running() {
             return;
         }
-        let merge = merge.max(self.address_book.least_merge(addr));
+        let merge = merge.max(self.address_book.min_merge(addr));
         if let Some(handshake) = self.handshakes.begin(cx.now, addr, Kind::Single, merge) {
             handshake.asked_at.get_or_insert(cx.now);
             self.send_join(cx, addr.clone(), 0);
@@ -108,7 +108,7 @@ impl<P: Peer> Membership<P> {
 
     /// Restarts a handshake after this node has changed its generation.
     pub(in crate::membership) fn restart_handshake(&mut self, cx: &mut Cx<'_, P>, addr: &P) {
-        self.handshakes.hurry(cx.now);
+        self.handshakes.reset_backoff(cx.now);
         if let Some(single) = self.handshakes.get(addr).filter(|handshake| !handshake.is_repeated()) {
             self.send_single_join(cx, addr, single.merge);
         }
@@ -127,7 +127,7 @@ impl<P: Peer> Membership<P> {
                 ?contact,
                 "join failed: no answer within `membership.join_timeout`; the contact is asked again"
             );
-            self.address_book.note_failed_join(&contact);
+            self.address_book.record_failed_join(&contact);
             cx.events.push(Event::Join { contact, result: Err(JoinError::NoAnswer) });
         }
         while let Some((contact, cookie)) = self.handshakes.poll_turn(cx.now, &cx.config.membership) {

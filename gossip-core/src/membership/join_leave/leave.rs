@@ -7,14 +7,14 @@ use crate::error::CommandError;
 use crate::event::Event;
 use crate::identity::NodeId;
 use crate::membership::ME;
-use crate::membership::detection::checks::Claimed;
+use crate::membership::detection::checks::PendingClaim;
 use crate::membership::{Claim, Intent, Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
 
 /// Maximum number of members that are notified directly of a forced leave.
-const TOLD_DIRECTLY: usize = 64;
+const FORCED_LEAVE_FANOUT: usize = 64;
 /// Number of members to which each attempt sends this node's leave announcement. It is high because most of them may be
 /// down or leaving too.
 const GOODBYE_FANOUT: usize = 16;
@@ -83,7 +83,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Handles the ack of a leave announcement. Returns whether `number` matches its ping.
-    pub(in crate::membership) fn goodbye_answered(&mut self, number: u32) -> bool {
+    pub(in crate::membership) fn on_goodbye_ack(&mut self, number: u32) -> bool {
         let Phase::Leaving { goodbye, .. } = &mut self.phase else { return false };
         goodbye.take_if(|goodbye| goodbye.ping_number == number).is_some()
     }
@@ -105,7 +105,7 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn end_hand_over(&mut self, cx: &mut Cx<'_, P>) {
         if let Phase::HandingOver { until, .. } = &mut self.phase {
             *until = cx.now;
-            self.go_on_leaving(cx);
+            self.advance_leave(cx);
         }
     }
 
@@ -118,11 +118,11 @@ impl<P: Peer> Membership<P> {
         }
         let goodbye = if let Some(index) = cx.table.find(id) {
             let row = cx.table.row(index);
-            let claimed = Claimed { claim: Claim::Left, member: row.member, incarnation: row.incarnation };
+            let claimed = PendingClaim { claim: Claim::Left, member: row.member, incarnation: row.incarnation };
             match row.status {
                 Status::Alive | Status::Suspect => return Err(CommandError::NotDown),
-                Status::Down => self.enter(cx, index, claimed),
-                Status::Left => self.spread(cx, index),
+                Status::Down => self.apply_claim(cx, index, claimed),
+                Status::Left => self.queue_update(cx, index),
             }
             Intent::Records(SmallVec::from_slice(&[index]))
         } else {
@@ -130,7 +130,7 @@ impl<P: Peer> Membership<P> {
             Intent::FormerLeft(id)
         };
         // Also notify members directly, because gossip may miss some and anti-entropy will not repair that.
-        for other in cx.table.sample(cx.rng, TOLD_DIRECTLY, |_| true) {
+        for other in cx.table.sample(cx.rng, FORCED_LEAVE_FANOUT, |_| true) {
             self.intents.push(cx.stats, Target::member(cx.table, other), goodbye.clone());
         }
         Ok(())
@@ -138,7 +138,7 @@ impl<P: Peer> Membership<P> {
 
     /// Advances the leave state machine.
     #[cfg_attr(feature = "fast", inline)]
-    pub(in crate::membership) fn go_on_leaving(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::membership) fn advance_leave(&mut self, cx: &mut Cx<'_, P>) {
         if let Phase::HandingOver { until, next } = self.phase {
             if until <= cx.now {
                 let config = &cx.config.membership;
@@ -147,7 +147,7 @@ impl<P: Peer> Membership<P> {
                     asked: cx.now + config.probe_timeout,
                     goodbye: Some(Goodbye { ping_number: cx.rng.u32(), send_at: cx.now }),
                 };
-                self.restate(cx, |_| ());
+                self.republish(cx, |_| ());
             } else if next <= cx.now {
                 let number = cx.rng.u32();
                 for index in cx.table.sample(cx.rng, 1, |_| true) {
@@ -160,7 +160,7 @@ impl<P: Peer> Membership<P> {
         if let Phase::Leaving { until, asked, goodbye } = self.phase {
             let has_spread = !self.updates.contains(ME) && self.intents.is_empty() && asked <= cx.now;
             if has_spread && goodbye.is_none() || until <= cx.now || cx.table.live().is_empty() {
-                self.has_gone(cx);
+                self.finish_leave(cx);
             } else if goodbye.is_some() {
                 self.send_goodbye_if_due(cx);
             } else if asked <= cx.now && !self.intents.is_empty() {
@@ -169,7 +169,7 @@ impl<P: Peer> Membership<P> {
             }
         }
         if matches!(self.phase, Phase::Yielding { until } if until <= cx.now) {
-            self.has_gone(cx);
+            self.finish_leave(cx);
         }
     }
 
@@ -184,7 +184,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    fn has_gone(&mut self, cx: &mut Cx<'_, P>) {
+    fn finish_leave(&mut self, cx: &mut Cx<'_, P>) {
         self.phase = Phase::Left;
         self.intents.clear();
         self.gossip_at = None;

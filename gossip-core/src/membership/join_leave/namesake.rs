@@ -25,13 +25,13 @@ use crate::wire::membership::{Record, Section};
 /// Number of pings sent to the address in a conflicting record.
 const TRIES: u8 = 5;
 /// A conflict is reported at most once in this many seconds, even if the two nodes never reach each other.
-const MEMORY_S: u64 = 60;
+const REPORT_INTERVAL_S: u64 = 60;
 /// Maximum number of recently reported ids that are tracked.
-const MAX_TOLD: usize = 32;
+const MAX_REPORTED: usize = 32;
 
 /// A probe that checks whether the node at an address is using an id.
 #[derive(Debug)]
-struct Question<P> {
+struct ConflictProbe<P> {
     id: NodeId,
     addr: P,
     number: u32,
@@ -46,8 +46,8 @@ struct Question<P> {
 /// The pending conflict probes: one for this node's id, and one for another member's.
 #[derive(Debug)]
 pub(in crate::membership) struct Namesakes<P> {
-    own: Option<Question<P>>,
-    other: Option<Question<P>>,
+    own: Option<ConflictProbe<P>>,
+    other: Option<ConflictProbe<P>>,
     /// When this node last probed for a conflict with its own id.
     asked: Option<Instant>,
     /// When a node whose conflict has already been reported may be probed again.
@@ -55,46 +55,46 @@ pub(in crate::membership) struct Namesakes<P> {
     /// The node described by the most recent record that had this node's id but another address.
     rival: Option<Claimant<P>>,
     /// The reported ids, and when each was reported.
-    told: VecDeque<(NodeId, Instant)>,
+    reported: VecDeque<(NodeId, Instant)>,
 }
 
 impl<P: Peer> Namesakes<P> {
     pub(in crate::membership) fn new() -> Self {
-        Self { own: None, other: None, asked: None, repeat_at: Instant::ZERO, rival: None, told: VecDeque::new() }
+        Self { own: None, other: None, asked: None, repeat_at: Instant::ZERO, rival: None, reported: VecDeque::new() }
     }
 
     pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
-        earliest([&self.own, &self.other].map(|question| question.as_ref().map(|question| question.until)))
+        earliest([&self.own, &self.other].map(|pending| pending.as_ref().map(|pending| pending.until)))
     }
 
     /// Removes and returns the probe that this ack belongs to.
-    fn answered(&mut self, from: &Source<'_, P>, number: u32) -> Option<Question<P>> {
-        let fits = |question: &mut Question<P>| {
-            question.number == number && question.addr == *from.addr && question.id == from.sender.id
+    fn answered(&mut self, from: &Source<'_, P>, number: u32) -> Option<ConflictProbe<P>> {
+        let fits = |pending: &mut ConflictProbe<P>| {
+            pending.number == number && pending.addr == *from.addr && pending.id == from.sender.id
         };
         self.own.take_if(fits).or_else(|| self.other.take_if(fits))
     }
 
-    fn note_rival(&mut self, record: &Record<P>) {
+    fn record_rival(&mut self, record: &Record<P>) {
         self.rival = Some(Claimant { generation: record.member.generation, addr: record.addr.clone() });
     }
 
-    fn was_told(&mut self, now: Instant, id: NodeId) -> bool {
-        while self.told.front().is_some_and(|(_, at)| now.since(*at).as_secs() >= MEMORY_S) {
-            self.told.pop_front();
+    fn was_reported(&mut self, now: Instant, id: NodeId) -> bool {
+        while self.reported.front().is_some_and(|(_, at)| now.since(*at).as_secs() >= REPORT_INTERVAL_S) {
+            self.reported.pop_front();
         }
-        self.told.iter().any(|(told, _)| *told == id)
+        self.reported.iter().any(|(reported, _)| *reported == id)
     }
 
     /// Returns whether to report a conflict for this id now, and if so marks it as reported.
-    fn is_news(&mut self, now: Instant, id: NodeId) -> bool {
-        if self.was_told(now, id) {
+    fn should_report(&mut self, now: Instant, id: NodeId) -> bool {
+        if self.was_reported(now, id) {
             return false;
         }
-        if self.told.len() == MAX_TOLD {
-            self.told.pop_front();
+        if self.reported.len() == MAX_REPORTED {
+            self.reported.pop_front();
         }
-        self.told.push_back((id, now));
+        self.reported.push_back((id, now));
         true
     }
 }
@@ -102,29 +102,29 @@ impl<P: Peer> Namesakes<P> {
 impl<P: Peer> Membership<P> {
     /// Handles a record with this node's id that may come from a namesake. Returns true if the refutation must wait for
     /// the result of a probe.
-    pub(in crate::membership) fn meets_namesake(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
+    pub(in crate::membership) fn check_id_conflict(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
         let mine = cx.table.row(ME);
         let later = (record.member.generation, record.incarnation) >= (cx.me.generation, mine.incarnation);
         if !later || record.addr == mine.addr || !self.is_running() {
             return false;
         }
-        self.namesakes.note_rival(record);
+        self.namesakes.record_rival(record);
         let same = record.member.generation == cx.me.generation;
-        if let Some(question) = &mut self.namesakes.own {
+        if let Some(pending) = &mut self.namesakes.own {
             if same {
-                question.heard = question.heard.max(Some(record.incarnation));
+                pending.heard = pending.heard.max(Some(record.incarnation));
             }
             return same;
         }
         // Refute the first such record immediately. If the two nodes keep overriding each other, wait for a probe each
         // time.
-        let first = self.namesakes.asked.is_none_or(|at| cx.now.since(at).as_secs() >= MEMORY_S);
+        let first = self.namesakes.asked.is_none_or(|at| cx.now.since(at).as_secs() >= REPORT_INTERVAL_S);
         let waits = same && !(first && record.incarnation > mine.incarnation);
         self.namesakes.asked = Some(cx.now);
-        let question = self.question(cx, cx.me.id, record.addr.clone(), TRIES);
+        let pending = self.new_conflict_probe(cx, cx.me.id, record.addr.clone(), TRIES);
         let to = Target::to(record.addr.clone());
-        self.intents.push(cx.stats, to, Intent::AskNamesake(question.number));
-        self.namesakes.own = Some(Question { heard: waits.then_some(record.incarnation), ..question });
+        self.intents.push(cx.stats, to, Intent::ConflictProbe(pending.number));
+        self.namesakes.own = Some(ConflictProbe { heard: waits.then_some(record.incarnation), ..pending });
         waits
     }
 
@@ -149,13 +149,13 @@ impl<P: Peer> Membership<P> {
         // An older generation that keeps pinging may not have received the newer record.
         let is_older = from.sender.generation < cx.table.row(index).member.generation;
         let repeats = index != ME && is_older && cx.now >= self.namesakes.repeat_at;
-        if asked.is_some() || self.namesakes.was_told(cx.now, from.sender.id) && !repeats {
+        if asked.is_some() || self.namesakes.was_reported(cx.now, from.sender.id) && !repeats {
             return false;
         }
         self.namesakes.repeat_at = cx.now + cx.config.membership.reconnect_interval;
-        let question = self.question(cx, from.sender.id, from.addr.clone(), 1);
-        self.intents.push(cx.stats, Target::answer(from), Intent::Ping { number: question.number, promise: 0 });
-        *(if index == ME { &mut self.namesakes.own } else { &mut self.namesakes.other }) = Some(question);
+        let pending = self.new_conflict_probe(cx, from.sender.id, from.addr.clone(), 1);
+        self.intents.push(cx.stats, Target::answer(from), Intent::Ping { number: pending.number, promise: 0 });
+        *(if index == ME { &mut self.namesakes.own } else { &mut self.namesakes.other }) = Some(pending);
         true
     }
 
@@ -170,10 +170,10 @@ impl<P: Peer> Membership<P> {
         if index == ME || !row.status.is_live() || row.addr == record.addr || self.namesakes.other.is_some() {
             return;
         }
-        let question = self.question(cx, row.member.id, row.addr.clone(), TRIES);
-        let to = Target::to(question.addr.clone());
-        self.intents.push(cx.stats, to, Intent::AskNamesake(question.number));
-        self.namesakes.other = Some(Question { stated: true, ..question });
+        let pending = self.new_conflict_probe(cx, row.member.id, row.addr.clone(), TRIES);
+        let to = Target::to(pending.addr.clone());
+        self.intents.push(cx.stats, to, Intent::ConflictProbe(pending.number));
+        self.namesakes.other = Some(ConflictProbe { stated: true, ..pending });
     }
 
     /// Handles a packet whose sender has this node's identity. Returns whether it came from another node.
@@ -190,7 +190,7 @@ impl<P: Peer> Membership<P> {
         for section in sections {
             let wire::Section::Membership(section) = section else { continue };
             match section {
-                Section::Ping(ping) if self.is_own_question(ping.probe.number) => self.namesakes.own = None,
+                Section::Ping(ping) if self.is_own_probe(ping.probe.number) => self.namesakes.own = None,
                 Section::Ping(ping) => {
                     if !self.pinged_by_namesake(cx, from) {
                         self.intents.push(
@@ -203,11 +203,12 @@ impl<P: Peer> Membership<P> {
                 }
                 #[cfg(feature = "identities")]
                 Section::Updates(records) => {
-                    if let Some(record) = records.iter().next().filter(|record| self.is_by_namesake(cx, record)) {
-                        self.namesakes.note_rival(&record);
+                    if let Some(record) = records.iter().next().filter(|record| self.is_signed_by_namesake(cx, record))
+                    {
+                        self.namesakes.record_rival(&record);
                     }
                 }
-                Section::Ack(probe) => heard |= self.namesake_answered(cx, from, probe.number),
+                Section::Ack(probe) => heard |= self.on_conflict_probe_ack(cx, from, probe.number),
                 _ => (),
             }
         }
@@ -215,21 +216,21 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Handles an ack if it belongs to a conflict probe. Returns whether it did.
-    pub(in crate::membership) fn namesake_answered(
+    pub(in crate::membership) fn on_conflict_probe_ack(
         &mut self,
         cx: &mut Cx<'_, P>,
         from: &Source<'_, P>,
         number: u32,
     ) -> bool {
-        let Some(question) = self.namesakes.answered(from, number) else { return false };
-        let Some(index) = cx.table.find(question.id) else { return true };
+        let Some(pending) = self.namesakes.answered(from, number) else { return false };
+        let Some(index) = cx.table.find(pending.id) else { return true };
         let row = cx.table.row(index);
         let theirs = Claimant { generation: from.sender.generation, addr: from.addr.clone() };
         let held = Claimant { generation: row.member.generation, addr: row.addr.clone() };
         if theirs.addr == held.addr {
             return true;
         }
-        let known = theirs.generation != held.generation || question.stated || index == ME;
+        let known = theirs.generation != held.generation || pending.stated || index == ME;
         let wins = held.generation > theirs.generation
             || held.generation == theirs.generation && (index != ME || held.addr < theirs.addr);
         if index != ME {
@@ -246,51 +247,51 @@ impl<P: Peer> Membership<P> {
             if self.signing.is_on() && self.namesakes.rival.as_ref() != Some(&theirs) {
                 return true;
             }
-            self.yields(cx);
+            self.yield_id(cx);
         } else if held.generation == theirs.generation {
             let mine = cx.table.row(ME).incarnation;
-            self.refute(cx, question.heard.map_or(mine, |heard| heard.max(mine)));
+            self.refute(cx, pending.heard.map_or(mine, |heard| heard.max(mine)));
         }
         // A node that stops always reports the reason, even if it has just reported the same conflict.
-        if self.namesakes.is_news(cx.now, question.id) && known || !wins {
+        if self.namesakes.should_report(cx.now, pending.id) && known || !wins {
             let (winner, loser) = if wins { (held, theirs) } else { (theirs, held) };
-            cx.events.push(Event::Namesake { id: question.id, winner, loser });
+            cx.events.push(Event::Namesake { id: pending.id, winner, loser });
         }
         true
     }
 
     /// Retries the conflict probes that have timed out. After the last attempt, the other address is assumed to be
     /// unused and the conflicting record is refuted.
-    pub(in crate::membership) fn ask_namesakes(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::membership) fn retry_conflict_probes(&mut self, cx: &mut Cx<'_, P>) {
         let now = cx.now;
-        let due = |question: &mut Question<P>| question.until <= now;
+        let due = |pending: &mut ConflictProbe<P>| pending.until <= now;
         for own in [true, false] {
             let slot = if own { &mut self.namesakes.own } else { &mut self.namesakes.other };
-            let Some(mut question) = slot.take_if(due) else { continue };
-            question.tries -= 1;
-            if question.tries > 0 {
-                question.until = cx.now + cx.config.membership.probe_timeout;
-                let (to, number) = (Target::to(question.addr.clone()), question.number);
-                *slot = Some(question);
-                self.intents.push(cx.stats, to, Intent::AskNamesake(number));
-            } else if let Some(heard) = question.heard.filter(|heard| *heard >= cx.table.row(ME).incarnation) {
+            let Some(mut pending) = slot.take_if(due) else { continue };
+            pending.tries -= 1;
+            if pending.tries > 0 {
+                pending.until = cx.now + cx.config.membership.probe_timeout;
+                let (to, number) = (Target::to(pending.addr.clone()), pending.number);
+                *slot = Some(pending);
+                self.intents.push(cx.stats, to, Intent::ConflictProbe(number));
+            } else if let Some(heard) = pending.heard.filter(|heard| *heard >= cx.table.row(ME).incarnation) {
                 self.refute(cx, heard);
             }
         }
     }
 
-    fn question(&self, cx: &mut Cx<'_, P>, id: NodeId, addr: P, tries: u8) -> Question<P> {
+    fn new_conflict_probe(&self, cx: &mut Cx<'_, P>, id: NodeId, addr: P, tries: u8) -> ConflictProbe<P> {
         let until = cx.now + cx.config.membership.probe_timeout;
-        Question { id, addr, number: cx.rng.u32(), until, tries, stated: false, heard: None }
+        ConflictProbe { id, addr, number: cx.rng.u32(), until, tries, stated: false, heard: None }
     }
 
-    fn is_own_question(&self, number: u32) -> bool {
-        self.namesakes.own.as_ref().is_some_and(|question| question.number == number)
+    fn is_own_probe(&self, number: u32) -> bool {
+        self.namesakes.own.as_ref().is_some_and(|pending| pending.number == number)
     }
 
     /// Stops without a leave announcement, which would apply to the winner too. Pings are still answered for a short
     /// time.
-    fn yields(&mut self, cx: &Cx<'_, P>) {
+    fn yield_id(&mut self, cx: &Cx<'_, P>) {
         self.phase = Phase::Yielding { until: cx.now + cx.config.membership.probe_timeout * 2 };
         self.updates.remove(ME);
         self.gossip_at = None;

@@ -20,18 +20,18 @@ const ONE: i64 = 1 << 16;
 /// The wire representation of an error of 1.0.
 const ERROR: i64 = 255;
 /// The highest wire error at which a coordinate is considered reliable. It corresponds to 25 % of the round-trip time.
-const CERTAIN: u8 = 64;
+const MAX_RELIABLE_ERROR: u8 = 64;
 /// A sample moves the coordinate by at most its deviation divided by this value, the inverse of Vivaldi's c_c (§2.5).
 /// The step is larger than in the paper, because the round-trip times are already smoothed.
-const MOVE: i64 = 2;
+const STEP_DIVISOR: i64 = 2;
 /// The corresponding divisor for the error estimate, which is the inverse of c_e.
-const LEARN: i64 = 4;
+const ERROR_DIVISOR: i64 = 4;
 /// A sample's deviation is clamped to this many nanoseconds, so it moves the coordinate by at most half as much.
-const MAX_OFF: i64 = 50_000_000;
+const MAX_DEVIATION: i64 = 50_000_000;
 /// One in this many acks to heartbeat pings carries the coordinate. Including random pings, one ack in four does.
-const TELL_EVERY: u32 = 16;
+const SEND_EVERY: u32 = 16;
 /// A node with fewer samples than this includes its coordinate in every ack.
-const BEGINNER: u8 = 64;
+const WARM_UP_SAMPLES: u8 = 64;
 /// The range to which round-trip samples are clamped, in nanoseconds.
 const RTT: (i64, i64) = (1_000, 2_000_000_000);
 /// The initial height in nanoseconds.
@@ -68,13 +68,13 @@ impl PackedCoordinate {
     }
 
     /// Whether estimates from this coordinate are reliable.
-    pub(super) fn is_certain(self) -> bool {
-        self.error.get() <= CERTAIN
+    pub(super) fn is_reliable(self) -> bool {
+        self.error.get() <= MAX_RELIABLE_ERROR
     }
 
     /// Estimates the round-trip time between two coordinates.
     pub(in crate::membership) fn round_trip(self, other: Self) -> Duration {
-        let nanos = length(between(self.nanos(), other.nanos())) + self.height() + other.height();
+        let nanos = length(difference(self.nanos(), other.nanos())) + self.height() + other.height();
         Duration::from_nanos(nanos.unsigned_abs())
     }
 }
@@ -87,7 +87,7 @@ pub(in crate::membership) struct Coordinates {
     height: i64,
     error: i64,
     /// Number of samples so far, saturating at 255.
-    moves: u8,
+    samples: u8,
     /// The member whose round-trip time was measured last. The next coordinate received from it completes a sample.
     measured: Option<MemberIndex>,
     /// The coordinate at wire precision.
@@ -97,13 +97,13 @@ pub(in crate::membership) struct Coordinates {
 impl Coordinates {
     pub(in crate::membership) fn new() -> Self {
         let (at, height, error) = ([0; 3], FIRST_HEIGHT, ONE);
-        Self { at, height, error, moves: 0, measured: None, packed: pack(at, height, error) }
+        Self { at, height, error, samples: 0, measured: None, packed: pack(at, height, error) }
     }
 
     /// Whether the ack to this ping should carry the coordinate. Random pings always get it, because their sender may
     /// not ping again soon.
     pub(in crate::membership) fn is_due_in_ack(&self, ping: Ping) -> bool {
-        ping.promise == 0 || ping.probe.number % TELL_EVERY == 0 || self.moves < BEGINNER
+        ping.promise == 0 || ping.probe.number % SEND_EVERY == 0 || self.samples < WARM_UP_SAMPLES
     }
 
     /// Records that the round-trip time to this member has just been measured.
@@ -112,27 +112,27 @@ impl Coordinates {
     }
 
     /// Updates this node's coordinate with a round-trip sample, giving it more weight if the peer's error is lower
-    /// (§2.4). `way` seeds the direction if both nodes have the same position.
-    fn sample(&mut self, other: PackedCoordinate, rtt: Duration, way: u32) {
+    /// (§2.4). `direction_seed` seeds the direction if both nodes have the same position.
+    fn sample(&mut self, other: PackedCoordinate, rtt: Duration, direction_seed: u32) {
         let rtt = i64::try_from(rtt.as_nanos()).unwrap_or(RTT.1).clamp(RTT.0, RTT.1);
-        let mut apart = between(self.at, other.nanos());
-        let mut distance = length(apart);
-        let off = rtt - (distance + self.height + other.height());
-        let wrong = (off.abs() * ONE / rtt).min(ONE);
+        let mut offset = difference(self.at, other.nanos());
+        let mut distance = length(offset);
+        let deviation = rtt - (distance + self.height + other.height());
+        let sample_error = (deviation.abs() * ONE / rtt).min(ONE);
         // If the peer's coordinate contradicts the measurement, assume a higher error than it reports.
-        let theirs = (i64::from(other.error.get()) * ONE / ERROR).max(wrong / 2);
-        self.moves = self.moves.saturating_add(1);
+        let theirs = (i64::from(other.error.get()) * ONE / ERROR).max(sample_error / 2);
+        self.samples = self.samples.saturating_add(1);
         let weight = self.error * ONE / (self.error + theirs);
-        self.error += (wrong - self.error) * weight / ONE / LEARN;
+        self.error += (sample_error - self.error) * weight / ONE / ERROR_DIVISOR;
         self.error = self.error.clamp(ONE / ERROR, ONE);
         if distance < AXIS {
-            apart = [0, 10, 20].map(|shift| (i64::from(way >> shift & 0x3ff) - 0x200) * AXIS);
-            distance = length(apart).max(1);
+            offset = [0, 10, 20].map(|shift| (i64::from(direction_seed >> shift & 0x3ff) - 0x200) * AXIS);
+            distance = length(offset).max(1);
         }
-        let step = off.clamp(-MAX_OFF, MAX_OFF) * weight / ONE / MOVE;
+        let step = deviation.clamp(-MAX_DEVIATION, MAX_DEVIATION) * weight / ONE / STEP_DIVISOR;
         let heights = self.height + other.height();
-        for (axis, apart) in self.at.iter_mut().zip(apart) {
-            *axis += step * apart / (distance + heights);
+        for (axis, offset) in self.at.iter_mut().zip(offset) {
+            *axis += step * offset / (distance + heights);
             *axis = (*axis - *axis / GRAVITY).clamp(i64::from(i16::MIN) * AXIS, i64::from(i16::MAX) * AXIS);
         }
         self.height = (self.height + step * heights / (distance + heights)).clamp(MIN_HEIGHT, MAX_HEIGHT);
@@ -146,14 +146,14 @@ impl Coordinates {
         index: MemberIndex,
         coordinate: Coordinate,
     ) {
-        let place = PackedCoordinate::of(coordinate);
-        let notes = table.notes_mut(index);
-        notes.place = Some(place);
+        let packed = PackedCoordinate::of(coordinate);
+        let state = table.state_mut(index);
+        state.coordinate = Some(packed);
         let measured = self.measured.take_if(|measured| *measured == index);
-        if let Some(rtt) = notes.rtt.smoothed().filter(|_| measured.is_some()) {
-            let way = table.row(index).short ^ table.row(ME).short;
-            self.sample(place, rtt, way);
-            table.notes_mut(ME).place = Some(self.packed);
+        if let Some(rtt) = state.rtt.smoothed().filter(|_| measured.is_some()) {
+            let direction_seed = table.row(index).short ^ table.row(ME).short;
+            self.sample(packed, rtt, direction_seed);
+            table.state_mut(ME).coordinate = Some(self.packed);
         }
     }
 
@@ -173,7 +173,7 @@ fn pack(at: [i64; 3], height: i64, error: i64) -> PackedCoordinate {
     }
 }
 
-fn between(a: [i64; 3], b: [i64; 3]) -> [i64; 3] {
+fn difference(a: [i64; 3], b: [i64; 3]) -> [i64; 3] {
     [a[0] - b[0], a[1] - b[1], a[2] - b[2]]
 }
 
@@ -194,7 +194,7 @@ mod tests {
         own.sample(other, Duration::from_millis(ms), 0x1234_5678);
     }
 
-    fn place(position: [i16; 3], height: u8, error: u8) -> PackedCoordinate {
+    fn packed_at(position: [i16; 3], height: u8, error: u8) -> PackedCoordinate {
         PackedCoordinate::of(Coordinate { position, height, error })
     }
 
@@ -218,42 +218,42 @@ mod tests {
     #[test]
     fn a_round_trip_is_distance_and_heights() {
         // Positions: 300 and 400 units of 16 µs make 500 units, or 8 ms. Heights: 10² and 20² units of 8 µs make 4 ms.
-        let (a, b) = (place([300, 0, -5], 10, 1), place([0, 400, -5], 20, 1));
+        let (a, b) = (packed_at([300, 0, -5], 10, 1), packed_at([0, 400, -5], 20, 1));
         assert_eq!(a.round_trip(b), Duration::from_millis(12));
         assert_eq!(b.round_trip(a), a.round_trip(b));
     }
 
     #[test]
     fn the_farthest_places_do_not_overflow_and_nobody_leaves_the_space() {
-        let far = place([i16::MIN; 3], 255, 0);
+        let far = packed_at([i16::MIN; 3], 255, 0);
         let mut own = Coordinates::new();
-        for way in 0..2000 {
-            own.sample(far, Duration::MAX, way);
+        for direction_seed in 0..2000 {
+            own.sample(far, Duration::MAX, direction_seed);
         }
         assert!(own.packed.round_trip(far) < Duration::from_secs(3));
         for _ in 0..2000 {
-            own.sample(place([i16::MAX; 3], 0, 1), Duration::ZERO, 7);
+            own.sample(packed_at([i16::MAX; 3], 0, 1), Duration::ZERO, 7);
         }
-        assert!(own.packed.round_trip(place([i16::MAX; 3], 0, 1)) < Duration::from_millis(10));
+        assert!(own.packed.round_trip(packed_at([i16::MAX; 3], 0, 1)) < Duration::from_millis(10));
     }
 
     #[test]
     fn a_liar_moves_who_is_sure_of_its_place_by_little_and_nobody_by_more_than_the_step() {
         let mut sure = Coordinates::new();
-        (0..100).for_each(|_| sample(&mut sure, place([625, 0, 0], 1, 26), 10));
+        (0..100).for_each(|_| sample(&mut sure, packed_at([625, 0, 0], 1, 26), 10));
         let before = sure.at;
-        sample(&mut sure, place([i16::MAX; 3], 255, 0), 1);
-        assert!(length(between(sure.at, before)) < 3 * MS as i64, "{:?}", sure.at);
+        sample(&mut sure, packed_at([i16::MAX; 3], 255, 0), 1);
+        assert!(length(difference(sure.at, before)) < 3 * MS as i64, "{:?}", sure.at);
         let mut new = Coordinates::new();
-        sample(&mut new, place([i16::MAX; 3], 255, 0), 1);
-        assert!(length(new.at) <= MAX_OFF / MOVE, "{:?}", new.at);
+        sample(&mut new, packed_at([i16::MAX; 3], 255, 0), 1);
+        assert!(length(new.at) <= MAX_DEVIATION / STEP_DIVISOR, "{:?}", new.at);
     }
 
     #[test]
     fn two_at_one_place_part() {
         let mut own = Coordinates::new();
-        (0..50).for_each(|_| sample(&mut own, place([0; 3], 0, 26), 30));
-        let estimate = own.packed.round_trip(place([0; 3], 0, 26));
+        (0..50).for_each(|_| sample(&mut own, packed_at([0; 3], 0, 26), 30));
+        let estimate = own.packed.round_trip(packed_at([0; 3], 0, 26));
         assert!((25..35).contains(&estimate.as_millis()), "{estimate:?}");
     }
 
@@ -268,8 +268,8 @@ mod tests {
         let probe = |number| crate::wire::membership::Probe { number, fingerprint: 0 };
         let mut own = Coordinates::new();
         assert!(own.is_due_in_ack(Ping { probe: probe(1), promise: 1 }), "a beginner");
-        own.moves = BEGINNER;
-        let told = (0..1600).filter(|n| own.is_due_in_ack(Ping { probe: probe(*n), promise: u16::from(n % 5 > 0) }));
-        assert_eq!(told.count(), 400);
+        own.samples = WARM_UP_SAMPLES;
+        let sent = (0..1600).filter(|n| own.is_due_in_ack(Ping { probe: probe(*n), promise: u16::from(n % 5 > 0) }));
+        assert_eq!(sent.count(), 400);
     }
 }

@@ -11,7 +11,7 @@ use crate::wire::membership::{Coordinate, Ping};
 pub(crate) enum PackedCoordinate {}
 
 impl PackedCoordinate {
-    pub(super) fn is_certain(self) -> bool {
+    pub(super) fn is_reliable(self) -> bool {
         match self {}
     }
 

@@ -15,8 +15,8 @@ impl<P: Peer> Membership<P> {
     /// address.
     pub(crate) fn record_stream_support(&self, cx: &mut Cx<'_, P>, index: MemberIndex, from: &P, takes: bool) {
         let known = cx.table.row(index).frames;
-        let news = if takes { matches!(known, Frames::Unheard | Frames::No) } else { known != Frames::No };
-        if news && cx.table.is_live_at(index, from) {
+        let has_changed = if takes { matches!(known, Frames::Unheard | Frames::No) } else { known != Frames::No };
+        if has_changed && cx.table.is_live_at(index, from) {
             cx.table.row_mut(index).frames = if takes { Frames::Yes } else { Frames::No };
         }
     }
@@ -39,11 +39,11 @@ impl<P: Peer> Table<P> {
     }
 
     pub(crate) fn stream(&self, index: MemberIndex) -> Option<&Stream> {
-        self.notes(index).trouble().map(|trouble| &trouble.stream)
+        self.state(index).health().map(|health| &health.stream)
     }
 
     pub(crate) fn stream_mut(&mut self, index: MemberIndex) -> &mut Stream {
-        &mut self.notes_mut(index).trouble_mut().stream
+        &mut self.state_mut(index).health_mut().stream
     }
 
     /// Returns the lane to use for a packet to this member that was built for `lane`.

@@ -11,12 +11,12 @@ impl<P: Peer> Table<P> {
     /// Returns the link estimates for a member, or the defaults for a node that is not in the table.
     pub(crate) fn link_to(&self, index: Option<MemberIndex>) -> Link {
         let round_trip = index.map_or(self.paths.typical.round_trip(), |index| self.path(index));
-        let trouble = index.and_then(|index| self.notes(index).trouble());
-        Link { round_trip, rates: trouble.map(|trouble| trouble.rates).unwrap_or_default() }
+        let health = index.and_then(|index| self.state(index).health());
+        Link { round_trip, rates: health.map(|health| health.rates).unwrap_or_default() }
     }
 
     #[cfg(any(feature = "direct", feature = "kv"))]
     pub(crate) fn rates_mut(&mut self, index: MemberIndex) -> &mut Rates {
-        &mut self.notes_mut(index).trouble_mut().rates
+        &mut self.state_mut(index).health_mut().rates
     }
 }

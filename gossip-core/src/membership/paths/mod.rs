@@ -37,7 +37,7 @@ impl<P: Peer> Table<P> {
     fn forget_lag(&mut self, rtt: Duration) {
         self.paths.typical.reset(rtt);
         for index in (0..self.peak() as u32).map(MemberIndex) {
-            let own = &mut self.notes_mut(index).rtt;
+            let own = &mut self.state_mut(index).rtt;
             if own.timeout() > lag::LATE.max(rtt * lag::SPEEDUP) {
                 *own = RoundTrip::default();
             }
@@ -45,9 +45,9 @@ impl<P: Peer> Table<P> {
     }
 
     fn sample_path(&mut self, index: MemberIndex, rtt: Duration) {
-        let mut own = self.notes(index).rtt;
+        let mut own = self.state(index).rtt;
         self.paths.typical.sample(&mut own, rtt);
-        self.notes_mut(index).rtt = own;
+        self.state_mut(index).rtt = own;
     }
 
     /// Returns the round-trip jitter of a typical path.
@@ -62,12 +62,13 @@ impl<P: Peer> Table<P> {
     }
 
     fn path_like(&self, index: MemberIndex, typical: RoundTrip) -> RoundTrip {
-        let notes = self.notes(index);
-        if notes.rtt.is_measured() {
-            return notes.rtt.with_default_variation(typical);
+        let state = self.state(index);
+        if state.rtt.is_measured() {
+            return state.rtt.with_default_variation(typical);
         }
-        let places = notes.place.zip(self.notes(ME).place).filter(|(a, b)| a.is_certain() && b.is_certain());
-        places.map_or(typical, |(theirs, mine)| {
+        let coordinates =
+            state.coordinate.zip(self.state(ME).coordinate).filter(|(a, b)| a.is_reliable() && b.is_reliable());
+        coordinates.map_or(typical, |(theirs, mine)| {
             RoundTrip::with_unknown_variation(mine.round_trip(theirs)).with_default_variation(typical)
         })
     }
@@ -85,13 +86,13 @@ impl<P: Peer> Table<P> {
 
     /// Returns how long to wait for a member that is slow to read its packets, or zero for any other member.
     pub(crate) fn ack_delay(&self, index: MemberIndex, now: Instant) -> Duration {
-        self.notes(index).trouble().map_or(Duration::ZERO, |trouble| trouble.ack_delay.timeout(now))
+        self.state(index).health().map_or(Duration::ZERO, |health| health.ack_delay.timeout(now))
     }
 
     /// Like [`Self::response_timeout`], but for a member that has been reported down. Without enough samples, it
     /// assumes the latency of the faster members, because a false positive is corrected quickly whereas a long timeout
     /// would delay every true report.
-    pub(super) fn timeout_for_accused(&self, index: MemberIndex) -> Duration {
+    pub(super) fn timeout_for_reported(&self, index: MemberIndex) -> Duration {
         self.path_like(index, self.paths.typical.prompt_round_trip()).timeout()
     }
 

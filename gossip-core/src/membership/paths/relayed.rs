@@ -3,7 +3,7 @@
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::detection::quorum::Evidence;
-use crate::membership::join_leave::join::Company;
+use crate::membership::join_leave::join::PeerStatus;
 use crate::membership::table::row::{Frames, MemberIndex, Row};
 use crate::membership::{Intent, ME, Membership, Status, Table};
 use crate::peer::Peer;
@@ -22,8 +22,8 @@ impl<P: Peer> Table<P> {
     }
 
     /// Returns the member at this position in [`Self::live`].
-    pub(crate) fn live_at(&self, place: usize) -> MemberIndex {
-        MemberIndex(self.live()[place])
+    pub(crate) fn live_at(&self, position: usize) -> MemberIndex {
+        MemberIndex(self.live()[position])
     }
 
     /// Returns a live member with this short name.
@@ -33,7 +33,7 @@ impl<P: Peer> Table<P> {
 
     /// Returns the version and hints of the locally stored profile. The version is 0 if there is none.
     pub(crate) fn hints(&self, index: MemberIndex) -> (u64, &[u8]) {
-        self.notes(index).profile().map_or((0, &[]), |profile| (profile.version, &profile.hints))
+        self.state(index).profile().map_or((0, &[]), |profile| (profile.version, &profile.hints))
     }
 
     /// Like [`Self::takes_frames`], but also true if no packet has been received from the member yet.
@@ -53,7 +53,7 @@ impl<P: Peer> Membership<P> {
     /// decrypt packets for its previous one.
     pub(crate) fn joins_any_generation(&self, table: &Table<P>, contact: &P) -> bool {
         table.paths.connectivity.lacks_datagrams()
-            || self.joining.company == Company::Unheard
+            || self.joining.peer_status == PeerStatus::Isolated
             || self.joining.restarted.as_ref() == Some(contact)
     }
 
@@ -64,18 +64,18 @@ impl<P: Peer> Membership<P> {
     /// Also sends a join request over the stream lane if datagrams may be blocked.
     pub(in crate::membership) fn join_by_stream(&mut self, cx: &mut Cx<'_, P>, contact: &P) {
         let has_stream = cx.config.transport.stream.is_some();
-        self.joining.company = match self.joining.company {
-            Company::None { questions } if cx.table.live().len() == 1 => {
-                Company::None { questions: questions.saturating_add(1) }
+        self.joining.peer_status = match self.joining.peer_status {
+            PeerStatus::NoPeers { attempts } if cx.table.live().len() == 1 => {
+                PeerStatus::NoPeers { attempts: attempts.saturating_add(1) }
             }
-            _ if cx.table.live().len() == 1 => Company::None { questions: 1 },
-            _ if has_stream && self.is_deaf(cx) => Company::Unheard,
-            _ => Company::Heard,
+            _ if cx.table.live().len() == 1 => PeerStatus::NoPeers { attempts: 1 },
+            _ if has_stream && self.is_isolated(cx) => PeerStatus::Isolated,
+            _ => PeerStatus::Connected,
         };
-        let doubts_datagrams = match self.joining.company {
-            Company::None { questions } => questions > DATAGRAM_JOINS,
-            Company::Unheard => true,
-            Company::Heard => false,
+        let doubts_datagrams = match self.joining.peer_status {
+            PeerStatus::NoPeers { attempts } => attempts > DATAGRAM_JOINS,
+            PeerStatus::Isolated => true,
+            PeerStatus::Connected => false,
         };
         if has_stream && (doubts_datagrams || cx.table.paths.connectivity.lacks_datagrams()) {
             let to = Target { lane: Lane::Stream, ..Target::to(contact.clone()) };
@@ -110,8 +110,8 @@ impl<P: Peer> Membership<P> {
 
     /// Rejoins if this node receives no packets, because its datagrams may be blocked. Members that do not know it, or
     /// consider it down, respond over the stream lane only to a join.
-    pub(in crate::membership) fn rejoin_if_deaf(&mut self, cx: &mut Cx<'_, P>) {
-        if cx.config.transport.stream.is_none() || !self.is_deaf(cx) {
+    pub(in crate::membership) fn rejoin_if_isolated(&mut self, cx: &mut Cx<'_, P>) {
+        if cx.config.transport.stream.is_none() || !self.is_isolated(cx) {
             return;
         }
         let table = &*cx.table;

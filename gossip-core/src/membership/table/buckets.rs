@@ -91,15 +91,15 @@ impl<P: Peer> Table<P> {
     }
 
     pub(super) fn add_to_sums(&mut self, at: u32) {
-        let (bucket, amount) = (self.bucket(at), self.amount(at));
-        self.buckets[bucket].sum = self.buckets[bucket].sum.wrapping_add(amount as u32);
-        self.fingerprint = self.fingerprint.wrapping_add(amount);
+        let (bucket, contribution) = (self.bucket(at), self.contribution(at));
+        self.buckets[bucket].sum = self.buckets[bucket].sum.wrapping_add(contribution as u32);
+        self.fingerprint = self.fingerprint.wrapping_add(contribution);
     }
 
-    pub(super) fn take_from_sums(&mut self, at: u32) {
-        let (bucket, amount) = (self.bucket(at), self.amount(at));
-        self.buckets[bucket].sum = self.buckets[bucket].sum.wrapping_sub(amount as u32);
-        self.fingerprint = self.fingerprint.wrapping_sub(amount);
+    pub(super) fn remove_from_sums(&mut self, at: u32) {
+        let (bucket, contribution) = (self.bucket(at), self.contribution(at));
+        self.buckets[bucket].sum = self.buckets[bucket].sum.wrapping_sub(contribution as u32);
+        self.fingerprint = self.fingerprint.wrapping_sub(contribution);
     }
 
     fn bucket(&self, at: u32) -> usize {
@@ -108,7 +108,7 @@ impl<P: Peer> Table<P> {
 
     /// Returns a row's contribution to the checksums. Only live members contribute, so that tables match even if they
     /// expire dead members at different times.
-    fn amount(&self, at: u32) -> u64 {
+    fn contribution(&self, at: u32) -> u64 {
         let row = self.row(MemberIndex(at));
         if row.status.is_live() { self.key.member(row.member, row.incarnation) } else { 0 }
     }

@@ -8,7 +8,7 @@ use super::selection::WEIGHT;
 use crate::event::BatchPlace;
 use crate::membership::detection::checks;
 use crate::membership::detection::minority::state::Recheck;
-use crate::membership::detection::rate_limit::Allowance;
+use crate::membership::detection::rate_limit::ReportLimiter;
 use crate::membership::detection::timing::peer_delay::{AckDelay, Refutations};
 use crate::membership::paths::coordinates::PackedCoordinate;
 use crate::path::{RoundTrip, Stream};
@@ -33,18 +33,18 @@ pub(crate) struct Profile {
 }
 
 #[derive(Debug)]
-pub(in crate::membership) struct Notes {
+pub(in crate::membership) struct MemberState {
     /// Allocated once the member announces a profile.
     profile: Option<Box<Profile>>,
-    trouble: Option<Box<Trouble>>,
+    health: Option<Box<Health>>,
     pub(in crate::membership) event: BatchPlace,
     /// When the member last sent a ping.
-    heard: Coarse,
+    last_ping: CoarseInstant,
     pub(in crate::membership) rtt: RoundTrip,
     /// The network coordinate that the member last reported.
-    pub(in crate::membership) place: Option<PackedCoordinate>,
+    pub(in crate::membership) coordinate: Option<PackedCoordinate>,
     /// Index in the table's list of live or down members.
-    pub(super) drawn_at: u32,
+    pub(super) list_position: u32,
     /// Index of the member's open check, or [`checks::NONE`].
     pub(in crate::membership) check: u16,
     /// Number of the last received table page that listed the member.
@@ -53,18 +53,18 @@ pub(in crate::membership) struct Notes {
     pub(in crate::membership) weight: u16,
 }
 
-const _: () = assert!(size_of::<Notes>() <= 48);
+const _: () = assert!(size_of::<MemberState>() <= 48);
 
 /// Per-member state that only a few members need, such as those that are slow or have failed. It is allocated on
 /// demand.
 #[derive(Debug, Default)]
-pub(in crate::membership) struct Trouble {
+pub(in crate::membership) struct Health {
     pub(in crate::membership) refutations: Refutations,
     pub(in crate::membership) ack_delay: AckDelay,
     /// Rate limit for verifying this member's verdicts, and claims that it has left.
-    pub(in crate::membership) claims: Allowance,
+    pub(in crate::membership) claims: ReportLimiter,
     /// Rate limit for acting on this member's suspicion reports.
-    pub(in crate::membership) suspicions: Allowance,
+    pub(in crate::membership) suspicions: ReportLimiter,
     /// When the member last responded after it had been reported down.
     pub(in crate::membership) dismissed: Option<Instant>,
     /// The health of the stream lane to the member, as reported by the protocols that use it.
@@ -76,16 +76,16 @@ pub(in crate::membership) struct Trouble {
     pub(in crate::membership) verdict: Option<Box<Verdict>>,
 }
 
-impl Notes {
+impl MemberState {
     pub(in crate::membership) fn new() -> Self {
         Self {
             profile: None,
-            trouble: None,
+            health: None,
             event: BatchPlace::default(),
-            heard: Coarse::default(),
+            last_ping: CoarseInstant::default(),
             rtt: RoundTrip::default(),
-            place: None,
-            drawn_at: NONE,
+            coordinate: None,
+            list_position: NONE,
             check: checks::NONE,
             page: 0,
             weight: WEIGHT,
@@ -129,7 +129,7 @@ impl Notes {
     }
 
     /// Returns the version of the stored profile, or 0 if none has been received.
-    pub(in crate::membership) fn held_version(&self) -> u64 {
+    pub(in crate::membership) fn stored_version(&self) -> u64 {
         self.profile.as_ref().map_or(0, |profile| profile.version)
     }
 
@@ -143,62 +143,62 @@ impl Notes {
     }
 
     /// Removes and returns the profile, for example because the member has a new generation.
-    pub(in crate::membership) fn drop_profile(&mut self) -> Option<Box<Profile>> {
+    pub(in crate::membership) fn take_profile(&mut self) -> Option<Box<Profile>> {
         self.profile.take()
     }
 
-    pub(in crate::membership) fn trouble(&self) -> Option<&Trouble> {
-        self.trouble.as_deref()
+    pub(in crate::membership) fn health(&self) -> Option<&Health> {
+        self.health.as_deref()
     }
 
-    pub(in crate::membership) fn trouble_mut(&mut self) -> &mut Trouble {
-        self.trouble.get_or_insert_default()
+    pub(in crate::membership) fn health_mut(&mut self) -> &mut Health {
+        self.health.get_or_insert_default()
     }
 
-    pub(in crate::membership) fn trouble_mut_if(&mut self) -> Option<&mut Trouble> {
-        self.trouble.as_deref_mut()
+    pub(in crate::membership) fn existing_health_mut(&mut self) -> Option<&mut Health> {
+        self.health.as_deref_mut()
     }
 
     pub(in crate::membership) fn refutations(&self) -> Refutations {
-        self.trouble().map_or_else(Refutations::default, |trouble| trouble.refutations)
+        self.health().map_or_else(Refutations::default, |health| health.refutations)
     }
 
     pub(in crate::membership) fn verdict(&self) -> Option<&Verdict> {
-        self.trouble()?.verdict.as_deref()
+        self.health()?.verdict.as_deref()
     }
 
     pub(in crate::membership) fn verdict_mut(&mut self) -> Option<&mut Verdict> {
-        self.trouble.as_mut()?.verdict.as_deref_mut()
+        self.health.as_mut()?.verdict.as_deref_mut()
     }
 
     pub(super) fn clear_verdict(&mut self) {
-        if let Some(trouble) = &mut self.trouble {
-            trouble.verdict = None;
+        if let Some(health) = &mut self.health {
+            health.verdict = None;
         }
     }
 
     /// Records a ping from the member.
-    pub(in crate::membership) fn hear(&mut self, now: Instant) {
-        self.heard = Coarse::at(now);
+    pub(in crate::membership) fn record_ping(&mut self, now: Instant) {
+        self.last_ping = CoarseInstant::at(now);
     }
 
     /// Returns when the member last sent a ping, with a resolution of 16 ms.
-    pub(in crate::membership) fn heard(&self, now: Instant) -> Option<Instant> {
-        self.heard.before(now)
+    pub(in crate::membership) fn last_ping(&self, now: Instant) -> Option<Instant> {
+        self.last_ping.before(now)
     }
 
     /// Whether the member sent a ping after `since`.
     pub(in crate::membership) fn was_heard_after(&self, since: Instant) -> bool {
-        self.heard.is_after(Coarse::at(since))
+        self.last_ping.is_after(CoarseInstant::at(since))
     }
 }
 
 /// A compact timestamp with a resolution of 16 ms that wraps around after two years. Comparisons are valid for times
 /// less than a year apart. Zero means never.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Coarse(u32);
+struct CoarseInstant(u32);
 
-impl Coarse {
+impl CoarseInstant {
     fn at(instant: Instant) -> Self {
         Self(((instant.as_micros() >> 14) as u32).max(1))
     }
@@ -223,19 +223,19 @@ mod tests {
         let end = 1_u64 << (32 + 14);
         for base in [1 << 20, end - (1 << 20), end, 5 * end - 20_000] {
             let (at, later) = (Instant::from_micros(base), Instant::from_micros(base + 40_000));
-            assert!(Coarse::at(later).is_after(Coarse::at(at)), "{base}");
-            assert!(!Coarse::at(at).is_after(Coarse::at(later)), "{base}");
-            assert!(!Coarse::at(at).is_after(Coarse::at(at)), "{base}");
-            assert!(!Coarse::default().is_after(Coarse::at(at)), "{base}");
+            assert!(CoarseInstant::at(later).is_after(CoarseInstant::at(at)), "{base}");
+            assert!(!CoarseInstant::at(at).is_after(CoarseInstant::at(later)), "{base}");
+            assert!(!CoarseInstant::at(at).is_after(CoarseInstant::at(at)), "{base}");
+            assert!(!CoarseInstant::default().is_after(CoarseInstant::at(at)), "{base}");
         }
     }
 
     #[test]
     fn a_version_that_was_heard_of_is_no_profile_yet() {
-        let mut notes = Notes::new();
-        notes.expect_profile(0);
-        assert_eq!(notes.profile, None);
-        notes.expect_profile(3);
-        assert_eq!((notes.profile(), notes.profile_version()), (None, 3));
+        let mut state = MemberState::new();
+        state.expect_profile(0);
+        assert_eq!(state.profile, None);
+        state.expect_profile(3);
+        assert_eq!((state.profile(), state.profile_version()), (None, 3));
     }
 }

@@ -14,7 +14,7 @@ use core::time::Duration;
 use gossip_collections::{HashTable, SmallVec};
 
 use self::buckets::{Bucket, LOG_BUCKETS};
-use self::member_state::Notes;
+use self::member_state::MemberState;
 use self::row::{ME, MemberIndex, NONE, Row};
 use crate::identity::{Identity, NodeId};
 use crate::membership::detection::timing::loss::Loss;
@@ -39,7 +39,7 @@ pub(crate) struct Table<P> {
     hasher: MapHasher,
     pub(super) rows: Vec<Option<Row<P>>>,
     /// The local state for each row, at the same index.
-    notes: Vec<Notes>,
+    states: Vec<MemberState>,
     free: Vec<u32>,
     by_id: HashTable<u32>,
     /// Contains only live members, because addresses can be reused.
@@ -58,7 +58,7 @@ pub(crate) struct Table<P> {
     pub(crate) loss: Loss,
     pub(crate) paths: Paths<P>,
     /// The highest gossip weight of any member, or 0 if no weight has been set.
-    pub(super) heaviest: u16,
+    pub(super) max_weight: u16,
     #[cfg(feature = "broadcast")]
     zone_reader: fn(&[u8]) -> Option<alloc::string::String>,
     /// Whether a live member has left, failed or restarted since this node started.
@@ -68,7 +68,7 @@ pub(crate) struct Table<P> {
     recent: [u32; RECENT],
     recent_at: usize,
     /// A member whose path needs an MTU probe.
-    pub(super) doubted_path: Option<MemberIndex>,
+    pub(super) mtu_probe_target: Option<MemberIndex>,
     pub(crate) signals: Signals<P>,
 }
 
@@ -79,7 +79,7 @@ impl<P: Peer> Table<P> {
             key,
             hasher: MapHasher::new(rng),
             rows: Vec::new(),
-            notes: Vec::new(),
+            states: Vec::new(),
             free: Vec::new(),
             by_id: HashTable::new(),
             by_addr: HashTable::new(),
@@ -93,14 +93,14 @@ impl<P: Peer> Table<P> {
             revised: [NONE; REVISIONS as usize],
             loss: Loss::default(),
             paths: Paths::new(probe_timeout),
-            heaviest: 0,
+            max_weight: 0,
             #[cfg(feature = "broadcast")]
             zone_reader: |_| None,
             #[cfg(feature = "broadcast")]
             has_seen_departure: false,
             recent: [NONE; RECENT],
             recent_at: 0,
-            doubted_path: None,
+            mtu_probe_target: None,
             signals: Signals::new(),
         };
         table.insert(&Record { member: me, incarnation: 0, claim: Claim::Alive, addr, profile: 0 }, Status::Alive);
@@ -110,7 +110,7 @@ impl<P: Peer> Table<P> {
     /// Reserves capacity for exactly `members` additional live members.
     pub(super) fn reserve(&mut self, members: usize) {
         self.rows.reserve_exact(members);
-        self.notes.reserve_exact(members);
+        self.states.reserve_exact(members);
         self.live.reserve_exact(members);
         let (rows, hasher) = (&self.rows, &self.hasher);
         self.by_id.reserve(members, |at| hasher.hash_bytes(row_of(rows, *at).member.id.as_bytes()));
@@ -123,17 +123,17 @@ impl<P: Peer> Table<P> {
         let row = Row::new(record, status, self.key.short(record.member), self.key.position(record.member.id));
         let at = self.free.pop().unwrap_or_else(|| {
             push(&mut self.rows, None);
-            push(&mut self.notes, Notes::new());
+            push(&mut self.states, MemberState::new());
             (self.rows.len() - 1) as u32
         });
         self.rows[at as usize] = Some(row);
-        self.notes[at as usize].expect_profile(record.profile);
+        self.states[at as usize].expect_profile(record.profile);
         let (rows, hasher) = (&self.rows, &self.hasher);
         let hash = |at: &u32| hasher.hash_bytes(row_of(rows, *at).member.id.as_bytes());
         self.by_id.insert_unique(hash(&at), at, hash);
         self.link_bucket(at);
         self.link(at);
-        self.note_recent(at);
+        self.record_recent(at);
         MemberIndex(at)
     }
 
@@ -150,14 +150,14 @@ impl<P: Peer> Table<P> {
                 self.rows.iter_mut().flatten().for_each(|row| row.knows_me = false);
             } else {
                 self.row_mut(index).knows_me = false;
-                self.notes_mut(index).drop_profile();
+                self.state_mut(index).take_profile();
             }
         }
         let known = self.row(index);
         if known.member != record.member || !known.status.is_live() {
             // Earlier stream failures may have been caused by the member's outage, so reset them.
-            if let Some(trouble) = self.notes_mut(index).trouble_mut_if() {
-                trouble.stream = Stream::default();
+            if let Some(health) = self.state_mut(index).existing_health_mut() {
+                health.stream = Stream::default();
             }
         }
         let known = self.row(index);
@@ -168,28 +168,28 @@ impl<P: Peer> Table<P> {
         row.incarnation = record.incarnation;
         row.status = status;
         row.addr = record.addr.clone();
-        let notes = self.notes_mut(index);
-        notes.expect_profile(record.profile);
+        let state = self.state_mut(index);
+        state.expect_profile(record.profile);
         if status.is_live() {
-            notes.clear_verdict();
+            state.clear_verdict();
         }
         self.link(index.0);
-        self.note_recent(index.0);
+        self.record_recent(index.0);
     }
 
-    fn note_recent(&mut self, at: u32) {
+    fn record_recent(&mut self, at: u32) {
         self.recent[self.recent_at] = at;
         self.recent_at = (self.recent_at + 1) % RECENT;
     }
 
     /// Marks a live member as suspect or alive. Suspicion is not part of the checksums, so the table still matches
     /// those of other members.
-    pub(super) fn set_doubt(&mut self, index: MemberIndex, doubt: bool) {
+    pub(super) fn set_suspect(&mut self, index: MemberIndex, is_suspect: bool) {
         let row = self.row_mut(index);
         if row.status.is_live() {
             let was_suspect = row.status == Status::Suspect;
-            row.status = if doubt { Status::Suspect } else { Status::Alive };
-            self.suspects = self.suspects + usize::from(doubt) - usize::from(was_suspect);
+            row.status = if is_suspect { Status::Suspect } else { Status::Alive };
+            self.suspects = self.suspects + usize::from(is_suspect) - usize::from(was_suspect);
             self.revise(index);
         }
     }
@@ -202,7 +202,7 @@ impl<P: Peer> Table<P> {
             entry.remove();
         }
         self.rows[index.0 as usize] = None;
-        self.notes[index.0 as usize] = Notes::new();
+        self.states[index.0 as usize] = MemberState::new();
         self.free.push(index.0);
         self.revise(index);
     }
@@ -223,8 +223,8 @@ impl<P: Peer> Table<P> {
     }
 
     #[cfg_attr(not(feature = "fast"), inline(never))]
-    pub(super) fn notes_mut(&mut self, index: MemberIndex) -> &mut Notes {
-        &mut self.notes[index.0 as usize]
+    pub(super) fn state_mut(&mut self, index: MemberIndex) -> &mut MemberState {
+        &mut self.states[index.0 as usize]
     }
 
     /// Increments the revision after a change that is not specific to a row.
@@ -251,16 +251,16 @@ impl<P: Peer> Table<P> {
 
     /// Returns a row's local state, which is empty if the index is not in use.
     #[cfg_attr(not(feature = "fast"), inline(never))]
-    pub(super) fn notes(&self, index: MemberIndex) -> &Notes {
-        &self.notes[index.0 as usize]
+    pub(super) fn state(&self, index: MemberIndex) -> &MemberState {
+        &self.states[index.0 as usize]
     }
 
     /// Returns the row as a record. A suspect is reported as alive, because suspicion is local to this node.
     pub(crate) fn record(&self, index: MemberIndex) -> Record<P> {
-        let (row, notes) = (self.row(index), self.notes(index));
+        let (row, state) = (self.row(index), self.state(index));
         let claim = match row.status {
             Status::Alive | Status::Suspect => Claim::Alive,
-            Status::Down => Claim::Down { by: notes.verdict().map_or(row.member.id, |verdict| verdict.by) },
+            Status::Down => Claim::Down { by: state.verdict().map_or(row.member.id, |verdict| verdict.by) },
             Status::Left => Claim::Left,
         };
         Record {
@@ -268,7 +268,7 @@ impl<P: Peer> Table<P> {
             incarnation: row.incarnation,
             claim,
             addr: row.addr.clone(),
-            profile: notes.profile_version(),
+            profile: state.profile_version(),
         }
     }
 
@@ -408,8 +408,8 @@ impl<P: Peer> Table<P> {
     }
 
     /// Counts the members that are down and were marked down at or after `since`.
-    pub(super) fn fallen_since(&self, since: Instant) -> usize {
-        let fell = |at: &&u32| self.notes(MemberIndex(**at)).verdict().is_some_and(|verdict| verdict.at >= since);
+    pub(super) fn count_down_since(&self, since: Instant) -> usize {
+        let fell = |at: &&u32| self.state(MemberIndex(**at)).verdict().is_some_and(|verdict| verdict.at >= since);
         self.down.iter().filter(fell).count()
     }
 
@@ -430,14 +430,14 @@ impl<P: Peer> Table<P> {
             Status::Down => &mut self.down,
             Status::Left => return,
         };
-        let place = list.len() as u32;
+        let position = list.len() as u32;
         push(list, at);
-        self.notes_mut(MemberIndex(at)).drawn_at = place;
+        self.state_mut(MemberIndex(at)).list_position = position;
     }
 
     /// Removes a row from everything that [`Self::link`] added it to.
     fn unlink(&mut self, at: u32) {
-        self.take_from_sums(at);
+        self.remove_from_sums(at);
         let row = row_of(&self.rows, at);
         self.suspects -= usize::from(row.status == Status::Suspect);
         let hash = self.hasher.spread(row.short);
@@ -454,10 +454,10 @@ impl<P: Peer> Table<P> {
             Status::Down => &mut self.down,
             Status::Left => return,
         };
-        let place = self.notes[at as usize].drawn_at as usize;
-        list.swap_remove(place);
-        if let Some(moved) = list.get(place).copied() {
-            self.notes_mut(MemberIndex(moved)).drawn_at = place as u32;
+        let position = self.states[at as usize].list_position as usize;
+        list.swap_remove(position);
+        if let Some(moved) = list.get(position).copied() {
+            self.state_mut(MemberIndex(moved)).list_position = position as u32;
         }
     }
 }

@@ -22,13 +22,13 @@ const DRAWS: usize = 64;
 impl<P: Peer> Table<P> {
     pub(crate) fn set_zone_reader(&mut self, reader: fn(&[u8]) -> Option<alloc::string::String>) {
         self.zone_reader = reader;
-        (0..self.rows.len() as u32).for_each(|at| self.note_zone(MemberIndex(at)));
+        (0..self.rows.len() as u32).for_each(|at| self.update_zone(MemberIndex(at)));
         self.touch();
     }
 
     /// Recomputes a member's zone hash after its profile has changed.
-    pub(in crate::membership) fn note_zone(&mut self, index: MemberIndex) {
-        let Some(profile) = self.notes[index.0 as usize].profile_mut() else { return };
+    pub(in crate::membership) fn update_zone(&mut self, index: MemberIndex) {
+        let Some(profile) = self.states[index.0 as usize].profile_mut() else { return };
         let named = profile.zone.is_empty().then(|| (self.zone_reader)(&profile.metadata)).flatten();
         let name = named.as_ref().map_or(&*profile.zone, |name| name.as_bytes());
         profile.zone_hash =
@@ -36,7 +36,7 @@ impl<P: Peer> Table<P> {
     }
 
     fn zone_hash(&self, index: MemberIndex) -> Option<core::num::NonZeroU32> {
-        self.notes(index).profile()?.zone_hash
+        self.state(index).profile()?.zone_hash
     }
 
     /// Whether this node has a zone, and the member is not in it.
@@ -55,13 +55,13 @@ impl<P: Peer> Table<P> {
     /// Sets a member's weight for [`Self::pick`].
     pub(crate) fn set_weight(&mut self, id: NodeId, weight: u16) -> Result<(), CommandError> {
         let index = self.find(id).ok_or(CommandError::UnknownMember)?;
-        self.notes_mut(index).weight = weight;
-        self.heaviest = self.indices().map(|index| self.notes(index).weight).fold(WEIGHT, u16::max);
+        self.state_mut(index).weight = weight;
+        self.max_weight = self.indices().map(|index| self.state(index).weight).fold(WEIGHT, u16::max);
         Ok(())
     }
 
     pub(crate) fn weight(&self, id: NodeId) -> Option<u16> {
-        self.find(id).map(|index| self.notes(index).weight)
+        self.find(id).map(|index| self.state(index).weight)
     }
 
     /// Picks up to `count` distinct live members as gossip targets, excluding this node.
@@ -71,8 +71,8 @@ impl<P: Peer> Table<P> {
 
     /// The non-generic implementation of [`Self::pick`].
     fn pick_of(&self, rng: &mut Rng, count: usize, fits: &dyn Fn(MemberIndex) -> bool) -> Sample {
-        let zone = self.notes(ME).zone();
-        if zone.is_empty() && self.heaviest == 0 {
+        let zone = self.state(ME).zone();
+        if zone.is_empty() && self.max_weight == 0 {
             return self.sample(rng, count, fits);
         }
         let mut picked = Sample::new();
@@ -85,7 +85,7 @@ impl<P: Peer> Table<P> {
                 if index == ME || picked.contains(&index) || !fits(index) {
                     continue;
                 }
-                let suits = zone.is_empty() || (self.notes(index).zone() == zone) == home;
+                let suits = zone.is_empty() || (self.state(index).zone() == zone) == home;
                 if suits || found.is_none() {
                     found = Some(index);
                 }
@@ -100,8 +100,8 @@ impl<P: Peer> Table<P> {
 
     /// Accepts a member with a probability equal to its weight divided by the highest weight.
     fn accepts(&self, rng: &mut Rng, index: MemberIndex) -> bool {
-        let weight = self.notes(index).weight.max(self.heaviest / MAX_WEIGHT_RATIO);
-        weight >= self.heaviest || rng.below(self.heaviest.into()) < usize::from(weight)
+        let weight = self.state(index).weight.max(self.max_weight / MAX_WEIGHT_RATIO);
+        weight >= self.max_weight || rng.below(self.max_weight.into()) < usize::from(weight)
     }
 }
 
@@ -137,7 +137,7 @@ mod tests {
             };
             let zone = Box::from(zone(at).as_bytes());
             let profile = Profile { newest: 1, version: 1, zone, ..Profile::default() };
-            table.notes_mut(index).set_profile(profile);
+            table.state_mut(index).set_profile(profile);
         }
         table
     }

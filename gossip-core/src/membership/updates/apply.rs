@@ -11,8 +11,8 @@ use crate::config::Safeguard;
 use crate::event::{MemberChange, MemberEvent};
 use crate::explain::explain;
 use crate::identity::{Identity, NodeId};
-use crate::membership::detection::checks::Claimed;
-use crate::membership::detection::rate_limit::Allowance;
+use crate::membership::detection::checks::PendingClaim;
+use crate::membership::detection::rate_limit::ReportLimiter;
 use crate::membership::table::Table;
 use crate::membership::table::row::{ME, MemberIndex, Verdict};
 use crate::membership::{Membership, Status};
@@ -25,7 +25,7 @@ use crate::wire::membership::{Claim, Record};
 /// maximum incarnation could not be refuted.
 const MAX_INCARNATION: u64 = 1 << 40;
 /// How long a member that was marked down still counts towards the cluster size for partition detection.
-pub(in crate::membership) const ROSTER_MEMORY: Duration = Duration::from_secs(60);
+pub(in crate::membership) const RECENT_FAILURE_WINDOW: Duration = Duration::from_secs(60);
 
 /// Result of merging a record into the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,18 +70,18 @@ impl<P: Peer> Membership<P> {
 
     /// Adds a member that was not in the table. Dead members are added too, so that stale updates cannot revive them.
     pub(in crate::membership) fn admit(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> Applied {
-        if cx.table.len() >= cx.config.membership.max_members && !self.forget_one(cx) {
+        if cx.table.len() >= cx.config.membership.max_members && !self.evict_oldest(cx) {
             explain!(DEBUG, member = %record.member.id, "member ignored: the table has `membership.max_members`");
             cx.stats.dropped_members += 1;
             return Applied::NoRoom;
         }
         let status = status_of(record.claim);
-        self.note_newcomer(cx, record.member.id);
+        self.record_newcomer(cx, record.member.id);
         let index = cx.table.insert(record, status);
         if status.is_live() {
             self.schedule.add_member(cx.rng, index, cx.table.live().len());
         }
-        self.note_verdict(cx, index, record.claim);
+        self.record_verdict(cx, index, record.claim);
         self.changed(cx, index, record, Some(change_to(status)));
         Applied::Known
     }
@@ -97,8 +97,8 @@ impl<P: Peer> Membership<P> {
                 Claim::Down { by } => cx.table.find(by).unwrap_or(ME),
                 Claim::Alive | Claim::Left => index,
             };
-            if !self.is_settled(cx, index) {
-                self.weigh(cx, index, author, Claimed { claim, member, incarnation });
+            if !self.is_redundant_claim(cx, index) {
+                self.check_claim(cx, index, author, PendingClaim { claim, member, incarnation });
             }
             return;
         }
@@ -108,11 +108,11 @@ impl<P: Peer> Membership<P> {
             status => status,
         };
         let revived = !before.is_live() && status.is_live();
-        let moved = row.addr != record.addr || cx.table.notes(index).profile_version() != record.profile;
+        let moved = row.addr != record.addr || cx.table.state(index).profile_version() != record.profile;
         if same_life && before.is_live() && status.is_live() && !moved {
             // A higher incarnation with no other change means that the member refuted a verdict which others had
             // accepted.
-            cx.table.notes_mut(index).trouble_mut().refutations.record(cx.now);
+            cx.table.state_mut(index).health_mut().refutations.record(cx.now);
         }
         // A newer record supersedes a claim that is still being verified.
         let answered = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
@@ -120,12 +120,12 @@ impl<P: Peer> Membership<P> {
             self.checks.close(cx.table, index);
         }
         cx.table.update(index, record, status);
-        self.note_verdict(cx, index, record.claim);
+        self.record_verdict(cx, index, record.claim);
         if revived {
             if before == Status::Down {
-                cx.table.notes_mut(index).trouble_mut().refutations.record(cx.now);
+                cx.table.state_mut(index).health_mut().refutations.record(cx.now);
             }
-            self.note_return(cx, index, before);
+            self.record_recovery(cx, index, before);
         }
         let change = match before {
             Status::Alive | Status::Suspect if same_life && status == before => moved.then_some(MemberChange::Updated),
@@ -135,10 +135,10 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Handles a member that has become live again. `before` is its previous status.
-    fn note_return(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, before: Status) {
+    fn record_recovery(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, before: Status) {
         if before == Status::Down {
             self.recent_failures.pop_back();
-            self.minority.note_return(cx.now);
+            self.minority.record_recovery(cx.now);
         }
         self.schedule.add_member(cx.rng, index, cx.table.live().len());
         // Other members behind the same failed link may have recovered too, so try the next one soon.
@@ -152,36 +152,42 @@ impl<P: Peer> Membership<P> {
             return;
         }
         // If other members could not reach it either, the member itself may have been at fault.
-        let was_confirmed = cx.table.notes(index).verdict().is_some_and(|verdict| verdict.confirmed != [cx.me.id]);
+        let was_confirmed = cx.table.state(index).verdict().is_some_and(|verdict| verdict.confirmed != [cx.me.id]);
         if was_confirmed {
-            cx.table.notes_mut(index).trouble_mut().refutations.record(cx.now);
+            cx.table.state_mut(index).health_mut().refutations.record(cx.now);
         }
         let record = Record { claim: Claim::Alive, ..cx.table.record(index) };
         cx.table.update(index, &record, Status::Alive);
-        self.note_return(cx, index, Status::Down);
+        self.record_recovery(cx, index, Status::Down);
         self.changed(cx, index, &record, Some(MemberChange::Up));
     }
 
     /// Whether a claim that a live member failed or left can be ignored, because the member disproved one within
     /// `suspicion.patience` or one is already being verified.
-    pub(super) fn is_settled(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
+    pub(super) fn is_redundant_claim(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
         let memory = cx.config.membership.suspicion.patience;
-        let dismissed = cx.table.notes(index).trouble().and_then(|trouble| trouble.dismissed);
+        let dismissed = cx.table.state(index).health().and_then(|health| health.dismissed);
         dismissed.is_some_and(|at| cx.now.since(at) < memory)
             || self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some())
     }
 
     /// Starts verifying a claim that a live member failed or left, subject to a rate limit. A verdict is charged to the
     /// member that declared it, and a leave to the member that supposedly left.
-    pub(super) fn weigh(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, author: MemberIndex, claimed: Claimed) {
+    pub(super) fn check_claim(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        index: MemberIndex,
+        author: MemberIndex,
+        claimed: PendingClaim,
+    ) {
         if !cx.config.keeps(Safeguard::Asking) {
-            return self.enter(cx, index, claimed);
+            return self.apply_claim(cx, index, claimed);
         }
         // This node has already pinged the suspect enough times.
         if cx.table.row(index).status == Status::Suspect {
             return self.accept_claim(cx, index, claimed);
         }
-        if cx.table.notes_mut(author).trouble_mut().claims.take(cx.now, Allowance::VERDICTS) {
+        if cx.table.state_mut(author).health_mut().claims.take(cx.now, ReportLimiter::VERDICTS) {
             self.on_claim(cx, index, claimed);
         }
     }
@@ -198,7 +204,7 @@ impl<P: Peer> Membership<P> {
             self.tombstones.push_back((cx.now + cx.config.membership.forget_after, tombstone));
             // Members that fail repeatedly leave obsolete tombstones behind.
             if self.tombstones.len() > Self::max_tombstones(cx.table.len()) {
-                self.tombstones.retain(|(_, tombstone)| tombstone.occupant(cx.table).is_some());
+                self.tombstones.retain(|(_, tombstone)| tombstone.current_row(cx.table).is_some());
             }
             self.tombstones_peak = self.tombstones_peak.max(self.tombstones.len());
             self.profiles.unwanted(index);
@@ -207,12 +213,12 @@ impl<P: Peer> Membership<P> {
             self.gossip_soon(cx);
         }
         if let Some(change) = change {
-            self.tell(cx, index, change);
+            self.emit_event(cx, index, change);
         }
         // The others already know about a member that failed while this node was offline.
         let was_missing = self.former.met(record.member.id, status);
         if !(was_missing && status == Status::Down) {
-            self.spread(cx, index);
+            self.queue_update(cx, index);
         }
     }
 
@@ -234,22 +240,22 @@ impl<P: Peer> Membership<P> {
         let row = cx.table.row(index);
         explain!(INFO, member = %row.member.id, observers = confirmed.len(), "verdict reached: the member stayed silent");
         let claim = Claim::Down { by: cx.me.id };
-        self.enter(cx, index, Claimed { claim, member: row.member, incarnation: row.incarnation });
-        if let Some(verdict) = cx.table.notes_mut(index).verdict_mut() {
+        self.apply_claim(cx, index, PendingClaim { claim, member: row.member, incarnation: row.incarnation });
+        if let Some(verdict) = cx.table.state_mut(index).verdict_mut() {
             verdict.accused = accused;
             verdict.confirmed = confirmed.into_vec();
         }
     }
 
     /// Marks a member as down or left in the table.
-    pub(in crate::membership) fn enter(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
+    pub(in crate::membership) fn apply_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) {
         #[cfg(feature = "identities")]
         let claimed = self.sign_verdict(cx, index, claimed);
-        let Claimed { claim, member, incarnation } = claimed;
+        let PendingClaim { claim, member, incarnation } = claimed;
         let record = Record { claim, member, incarnation, ..cx.table.record(index) };
         let status = status_of(claim);
         cx.table.update(index, &record, status);
-        self.note_verdict(cx, index, claim);
+        self.record_verdict(cx, index, claim);
         self.changed(cx, index, &record, Some(change_to(status)));
         if status == Status::Down {
             self.recent_failures.push_back(cx.now);
@@ -257,22 +263,22 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    fn note_verdict(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claim: Claim) {
+    fn record_verdict(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claim: Claim) {
         if let Claim::Down { by } = claim {
             explain!(INFO, member = %cx.table.row(index).member.id, addr = ?cx.table.row(index).addr, %by, "member declared down");
             let verdict = Verdict { by, accused: None, confirmed: alloc::vec::Vec::new(), at: cx.now };
-            cx.table.notes_mut(index).trouble_mut().verdict = Some(Box::new(verdict));
+            cx.table.state_mut(index).health_mut().verdict = Some(Box::new(verdict));
             self.reset_recheck(cx, index);
         }
     }
 
     /// Emits a membership event to the application.
-    pub(in crate::membership) fn tell(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, change: MemberChange) {
-        let trouble = cx.table.notes_mut(index).trouble_mut_if();
-        let flapping = trouble.as_ref().is_some_and(|trouble| trouble.refutations.is_flapping(cx.now));
-        let hides_suspicions = trouble.as_ref().is_some_and(|it| it.refutations.is_reported_as_flapping(cx.now));
+    pub(in crate::membership) fn emit_event(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, change: MemberChange) {
+        let health = cx.table.state_mut(index).existing_health_mut();
+        let flapping = health.as_ref().is_some_and(|health| health.refutations.is_flapping(cx.now));
+        let hides_suspicions = health.as_ref().is_some_and(|it| it.refutations.is_reported_as_flapping(cx.now));
         let change = match change {
-            MemberChange::Up if flapping && trouble.is_some_and(|trouble| trouble.refutations.take_news()) => {
+            MemberChange::Up if flapping && health.is_some_and(|health| health.refutations.take_flapping_report()) => {
                 MemberChange::Flapping
             }
             // Suppress further suspicions of a member that has been reported as flapping.
@@ -287,11 +293,11 @@ impl<P: Peer> Membership<P> {
             addr: row.addr.clone(),
             change,
         };
-        cx.events.push_member(event, &mut cx.table.notes_mut(index).event);
+        cx.events.push_member(event, &mut cx.table.state_mut(index).event);
     }
 
     /// Evicts the member that failed or left longest ago. Returns whether there was one.
-    fn forget_one(&mut self, cx: &mut Cx<'_, P>) -> bool {
+    fn evict_oldest(&mut self, cx: &mut Cx<'_, P>) -> bool {
         (0..self.tombstones.len()).any(|_| self.drop_oldest_tombstone(cx))
     }
 
@@ -299,7 +305,7 @@ impl<P: Peer> Membership<P> {
     /// was removed.
     pub(in crate::membership) fn drop_oldest_tombstone(&mut self, cx: &mut Cx<'_, P>) -> bool {
         let oldest = self.tombstones.pop_front();
-        let Some(index) = oldest.and_then(|(_, tombstone)| tombstone.occupant(cx.table)) else { return false };
+        let Some(index) = oldest.and_then(|(_, tombstone)| tombstone.current_row(cx.table)) else { return false };
         self.updates.remove(index);
         self.lazy.queue.remove(index);
         self.signing.forget(index);
@@ -311,7 +317,7 @@ impl<P: Peer> Membership<P> {
 
     /// Handles a record about this node. A false one is refuted with a higher incarnation (SWIM §4.2).
     pub(super) fn apply_to_me(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> Applied {
-        if self.has_yielded() || record.claim == Claim::Alive && self.meets_namesake(cx, record) {
+        if self.has_yielded() || record.claim == Claim::Alive && self.check_id_conflict(cx, record) {
             return Applied::Known;
         }
         let mine = cx.table.row(ME);
@@ -344,7 +350,7 @@ impl<P: Peer> Membership<P> {
         cx.stats.refutations += 1;
         cx.table.signals.raise(crate::relay::Signal::Refuted);
         // This gives the new record the extra retransmissions of any member that appeared to fail.
-        cx.table.notes_mut(ME).trouble_mut().refutations.record(cx.now);
+        cx.table.state_mut(ME).health_mut().refutations.record(cx.now);
         let mut answer = cx.table.record(ME);
         if incarnation < MAX_INCARNATION {
             answer.incarnation = incarnation + 1;
@@ -359,7 +365,7 @@ impl<P: Peer> Membership<P> {
     /// Switches to the generation after `known`, which other members have recorded for this node.
     pub(in crate::membership) fn take_generation_after(&mut self, cx: &mut Cx<'_, P>, known: u64) {
         cx.me.generation = known.saturating_add(1);
-        self.restate(cx, |_| ());
+        self.republish(cx, |_| ());
     }
 }
 
@@ -373,12 +379,12 @@ pub(in crate::membership) struct Tombstone {
 
 impl Tombstone {
     /// Returns the member's row, unless a newer record has superseded this tombstone.
-    fn occupant<P: Peer>(&self, table: &Table<P>) -> Option<MemberIndex> {
+    fn current_row<P: Peer>(&self, table: &Table<P>) -> Option<MemberIndex> {
         let index = table.find(self.member.id)?;
         let row = table.row(index);
         let same = row.member == self.member && row.incarnation == self.incarnation && !row.status.is_live();
         // A withdrawn verdict can be followed by another with the same incarnation.
-        let is_outdated = table.notes(index).verdict().is_some_and(|verdict| verdict.at > self.at);
+        let is_outdated = table.state(index).verdict().is_some_and(|verdict| verdict.at > self.at);
         (same && !is_outdated).then_some(index)
     }
 }

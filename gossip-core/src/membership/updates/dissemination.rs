@@ -5,7 +5,7 @@ use gossip_collections::SmallVec;
 
 use super::apply::Applied;
 use super::queue::MAX_TRANSMISSIONS;
-use crate::membership::detection::checks::Claimed;
+use crate::membership::detection::checks::PendingClaim;
 use crate::membership::table::Table;
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::membership::{Intent, Membership, Status};
@@ -16,13 +16,13 @@ use crate::wire::{Item as _, NoSpace, Writer, tag};
 
 /// Number of full transmissions of an ordinary update, after which it is announced with notices. Failures, departures
 /// and recoveries get more.
-const EAGER: u8 = 1;
+const EAGER_TRANSMISSIONS: u8 = 1;
 /// If more updates than this are queued, as after a partition, recoveries are also announced with notices.
-const FEW: usize = 8;
+const MAX_EAGER_RECOVERIES: usize = 8;
 
 impl<P: Peer> Membership<P> {
     /// Applies `change` to this node's record, and publishes it with the next incarnation.
-    pub(in crate::membership) fn restate(&mut self, cx: &mut Cx<'_, P>, change: impl FnOnce(&mut Record<P>)) {
+    pub(in crate::membership) fn republish(&mut self, cx: &mut Cx<'_, P>, change: impl FnOnce(&mut Record<P>)) {
         let mut record = cx.table.record(ME);
         record.member = *cx.me;
         record.incarnation += 1;
@@ -39,11 +39,11 @@ impl<P: Peer> Membership<P> {
         let record = Record { claim: if self.is_running() { Claim::Alive } else { Claim::Left }, ..record };
         cx.table.update(ME, &record, status);
         self.signing.sign_own(cx.hashes, cx.table);
-        self.spread(cx, ME);
+        self.queue_update(cx, ME);
     }
 
     /// Queues a member's row as an update, to be sent soon.
-    pub(in crate::membership) fn spread(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
+    pub(in crate::membership) fn queue_update(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
         self.updates.put(index);
         self.lazy.queue.remove(index);
         self.gossip_soon(cx);
@@ -55,20 +55,26 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Returns the number of full transmissions for an update: about 4 log10 N for a failure, departure or recovery
-    /// (memberlist's RetransmitMult), and [`EAGER`] otherwise.
+    /// (memberlist's RetransmitMult), and [`EAGER_TRANSMISSIONS`] otherwise.
     pub(super) fn transmissions(&self, cx: &Cx<'_, P>, index: MemberIndex) -> u8 {
         let live = cx.table.live().len().max(1);
         let full = (live.ilog2() + 3).min(u32::from(MAX_TRANSMISSIONS) - 1) as u8;
         let claimed = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
         // The correction of a false verdict has to reach all members, too.
-        let corrects = cx.table.notes(index).refutations().was_refuted(cx.now) && self.updates.len() <= FEW;
+        let corrects =
+            cx.table.state(index).refutations().was_refuted(cx.now) && self.updates.len() <= MAX_EAGER_RECOVERIES;
         let urgent = claimed || corrects || !cx.table.row(index).status.is_live();
-        if urgent { full } else { EAGER }
+        if urgent { full } else { EAGER_TRANSMISSIONS }
     }
 
     /// Handles a gossiped record. If the same alive record is queued locally, receiving it counts as one of this node's
     /// transmissions (feedback in Demers et al., PODC 1987 §1.4). This does not apply to failures and departures.
-    pub(in crate::membership) fn hear(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, record: &Record<P>) {
+    pub(in crate::membership) fn handle_update(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        record: &Record<P>,
+    ) {
         let goodbye = record.claim == Claim::Left
             && record.member == from.sender
             && from.row.is_some_and(|row| cx.table.is_live_at(row, from.addr));
@@ -76,21 +82,23 @@ impl<P: Peer> Membership<P> {
         if same && record.claim == Claim::Alive && self.updates.len() > 0 {
             let Some(index) = cx.table.find(record.member.id) else { return };
             if self.updates.contains(index) {
-                self.told(cx, index);
+                self.count_transmission(cx, index);
             }
         }
     }
 
     /// Writes the record to gossip for a member. If a claim against it is still being verified, the claim is written
     /// instead.
-    pub(in crate::membership) fn write_news(
+    pub(in crate::membership) fn write_update(
         &self,
         table: &Table<P>,
         index: MemberIndex,
         packet: &mut Writer<'_>,
     ) -> Result<(), NoSpace> {
         let claimed = self.checks.get(table, index).and_then(|check| check.claim);
-        let Some(Claimed { claim, member, incarnation }) = claimed.filter(|_| self.signing.passes_on(index)) else {
+        let Some(PendingClaim { claim, member, incarnation }) =
+            claimed.filter(|_| self.signing.may_forward_claim(index))
+        else {
             return self.write_record(table, index, packet);
         };
         Record { claim, member, incarnation, ..table.record(index) }.write(packet)?;

@@ -25,9 +25,9 @@ use crate::wire::{Item as _, Writer, tag};
 const NOTICES: u8 = 7;
 /// Number of notices for a member that has refuted its failure. All members heard that it was down, so the correction
 /// must reach all of them quickly.
-const REVIVALS: u8 = 10;
+const RECOVERY_NOTICES: u8 = 10;
 /// Maximum number of outstanding record requests, and of records sent in response to one request.
-const MAX_ASKED: usize = 256;
+const MAX_REQUESTED: usize = 256;
 
 /// The updates to announce with notices, and this node's outstanding record requests.
 #[derive(Debug)]
@@ -45,17 +45,17 @@ impl Lazy {
         Self { queue: UpdateQueue::new(), due: false, asked: VecDeque::new() }
     }
 
-    /// Whether to request a record now. If so, further requests for it are suppressed for `patience`.
-    fn asks(&mut self, stats: &mut Stats, now: Instant, patience: Duration, name: u32) -> bool {
+    /// Whether to request a record now. If so, further requests for it are suppressed for `timeout`.
+    fn should_request(&mut self, stats: &mut Stats, now: Instant, timeout: Duration, name: u32) -> bool {
         while self.asked.front().is_some_and(|(until, _)| *until <= now) {
             self.asked.pop_front();
         }
         if self.asked.iter().any(|(_, asked)| *asked == name) {
             return false;
         }
-        let has_room = self.asked.len() < MAX_ASKED;
+        let has_room = self.asked.len() < MAX_REQUESTED;
         if has_room {
-            self.asked.push_back((now + patience, name));
+            self.asked.push_back((now + timeout, name));
         }
         stats.dropped_intents += u64::from(!has_room);
         has_room
@@ -72,8 +72,8 @@ impl Lazy {
     }
 }
 
-fn told_enough<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> u8 {
-    if cx.table.notes(index).refutations().was_refuted(cx.now) { REVIVALS } else { NOTICES }
+fn notice_limit<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> u8 {
+    if cx.table.state(index).refutations().was_refuted(cx.now) { RECOVERY_NOTICES } else { NOTICES }
 }
 
 fn notice<P>(row: &Row<P>) -> Notice {
@@ -87,26 +87,26 @@ impl<P: Peer> Membership<P> {
         from: &Source<'_, P>,
         notices: List<'_, Notice>,
     ) {
-        let mut lacking: SmallVec<[u32; 4]> = SmallVec::new();
+        let mut missing: SmallVec<[u32; 4]> = SmallVec::new();
         for Notice { name, incarnation } in notices.iter() {
             let known = cx.table.find_short(name, from.addr);
             match known {
                 // Another member is announcing the same update, so count that as one of this node's transmissions, as
-                // `hear` does.
+                // `handle_update` does.
                 Some(index) if cx.table.row(index).incarnation == incarnation && self.lazy.queue.contains(index) => {
-                    self.lazy.queue.sent(index, told_enough(cx, index));
+                    self.lazy.queue.sent(index, notice_limit(cx, index));
                 }
                 Some(index) if cx.table.row(index).incarnation >= incarnation => {}
                 // The table is full of live members, so the record would be rejected.
                 None if cx.table.live().len() >= cx.config.membership.max_members => {}
-                _ if self.lazy.asks(cx.stats, cx.now, cx.config.membership.sync_pause() / 2, name) => {
-                    lacking.push(name);
+                _ if self.lazy.should_request(cx.stats, cx.now, cx.config.membership.sync_pause() / 2, name) => {
+                    missing.push(name);
                 }
                 _ => {}
             }
         }
-        if !lacking.is_empty() && from.is_known() {
-            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::RecordRequest(lacking));
+        if !missing.is_empty() && from.is_known() {
+            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::RecordRequest(missing));
         }
     }
 
@@ -119,9 +119,9 @@ impl<P: Peer> Membership<P> {
         if !from.is_known() {
             return;
         }
-        self.tell_former_left(cx, from, |name| names.iter().take(MAX_ASKED).any(|asked| asked == name));
+        self.send_former_left(cx, from, |name| names.iter().take(MAX_REQUESTED).any(|asked| asked == name));
         let members: SmallVec<[MemberIndex; 4]> =
-            names.iter().take(MAX_ASKED).filter_map(|name| cx.table.find_short(name, from.addr)).collect();
+            names.iter().take(MAX_REQUESTED).filter_map(|name| cx.table.find_short(name, from.addr)).collect();
         if !members.is_empty() {
             self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Records(members));
         }
@@ -135,14 +135,14 @@ impl<P: Peer> Membership<P> {
         packet.list(tag::NOTICES, |w| {
             let Some(index) = self.lazy.queue.next(&mut cursor) else { return Ok(false) };
             notice(cx.table.row(index)).write(w)?;
-            self.lazy.queue.sent(index, told_enough(cx, index));
+            self.lazy.queue.sent(index, notice_limit(cx, index));
             Ok(true)
         });
     }
 
     /// Counts one full transmission of an update. After the last one, the update is announced with notices, unless it
     /// reports a failure or departure.
-    pub(in crate::membership) fn told(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
+    pub(in crate::membership) fn count_transmission(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
         self.updates.sent(index, self.transmissions(cx, index));
         let claimed = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
         if !self.updates.contains(index) && cx.table.row(index).status.is_live() && !claimed {

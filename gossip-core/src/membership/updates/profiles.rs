@@ -21,7 +21,7 @@ use crate::relay::{Advert, Signal};
 use crate::wire::{self, Item as _, List, Writer, tag};
 
 /// Maximum number of profiles requested in one packet. Versions up to 0.1.4 return only the first four.
-const MAX_ASKED: usize = 20;
+const MAX_REQUESTED: usize = 20;
 /// A gossip round sends one request per this many missing profiles, up to [`MAX_REQUESTS`].
 const MISSING_PER_REQUEST: usize = 64;
 const MAX_REQUESTS: usize = 16;
@@ -42,15 +42,15 @@ const SIGNATURE_OVERHEAD: usize = 64 + 4;
 pub(in crate::membership) struct Profiles {
     wanted: BTreeSet<MemberIndex>,
     /// Last member of the previous request. The next request continues after it.
-    turn: Option<MemberIndex>,
+    cursor: Option<MemberIndex>,
     /// The contact through which this node last joined. A transport that needs hints to dial may be unable to reach any
     /// other member yet.
     pub(in crate::membership) contact: Option<MemberIndex>,
     /// Number of rounds until the contact is asked, and whether its response is pending.
-    patience: Option<u8>,
+    rounds_until_contact: Option<u8>,
     awaits_contact: bool,
     /// Number of rounds since a profile last arrived or became stale.
-    fruitless_rounds: u8,
+    rounds_without_progress: u8,
 }
 
 impl Profiles {
@@ -62,10 +62,10 @@ impl Profiles {
         hints: Option<&[u8]>,
         zone: &str,
     ) {
-        let notes = table.notes_mut(ME);
+        let state = table.state_mut(ME);
         let (old_metadata, old_hints) =
-            notes.drop_profile().map_or_else(Default::default, |old| (old.metadata, old.hints));
-        notes.set_profile(Profile {
+            state.take_profile().map_or_else(Default::default, |old| (old.metadata, old.hints));
+        state.set_profile(Profile {
             newest: version,
             version,
             is_refused: false,
@@ -76,22 +76,22 @@ impl Profiles {
             zone_hash: None,
         });
         #[cfg(feature = "broadcast")]
-        table.note_zone(ME);
+        table.update_zone(ME);
     }
 
     pub(super) fn is_stale<P: Peer>(&self, table: &Table<P>, index: MemberIndex) -> bool {
-        let notes = table.notes(index);
-        table.get(index).is_some_and(|row| row.status.is_live()) && notes.awaits_profile()
+        let state = table.state(index);
+        table.get(index).is_some_and(|row| row.status.is_live()) && state.awaits_profile()
     }
 
     pub(super) fn want(&mut self, index: MemberIndex) {
         self.wanted.insert(index);
-        self.fruitless_rounds = 0;
+        self.rounds_without_progress = 0;
     }
 
     /// Whether requests have made no progress for a long time.
     pub(in crate::membership) fn is_stalled(&self) -> bool {
-        self.fruitless_rounds >= FAST_ROUNDS
+        self.rounds_without_progress >= FAST_ROUNDS
     }
 
     pub(super) fn unwanted(&mut self, index: MemberIndex) {
@@ -105,24 +105,24 @@ impl Profiles {
 
     /// Starts a gossip round. Returns the contact if the other members have not supplied a profile for too long.
     pub(in crate::membership) fn begin_round<P: Peer>(&mut self, table: &Table<P>) -> Option<MemberIndex> {
-        let left = self.patience.take().unwrap_or(SILENT_ROUNDS);
+        let left = self.rounds_until_contact.take().unwrap_or(SILENT_ROUNDS);
         if self.wanted.is_empty() {
             return None;
         }
-        self.fruitless_rounds = self.fruitless_rounds.saturating_add(1);
-        self.patience = left.checked_sub(1);
+        self.rounds_without_progress = self.rounds_without_progress.saturating_add(1);
+        self.rounds_until_contact = left.checked_sub(1);
         self.awaits_contact |= left == 0;
         self.contact.filter(|contact| left == 0 && table.live_row(*contact).is_some())
     }
 
     /// Records that a profile has arrived. If the contact was asked and has responded, it is asked again in the next
     /// round, so its responses pace the requests.
-    fn came(&mut self, from: Option<MemberIndex>) {
-        self.fruitless_rounds = 0;
+    fn record_arrival(&mut self, from: Option<MemberIndex>) {
+        self.rounds_without_progress = 0;
         if from == self.contact && core::mem::take(&mut self.awaits_contact) {
-            self.patience = Some(0);
-        } else if self.patience != Some(0) {
-            self.patience = None;
+            self.rounds_until_contact = Some(0);
+        } else if self.rounds_until_contact != Some(0) {
+            self.rounds_until_contact = None;
         }
     }
 
@@ -134,14 +134,14 @@ impl Profiles {
         rng: &mut Rng,
         contact: Option<MemberIndex>,
     ) -> Option<(P, SmallVec<[MemberIndex; 4]>)> {
-        let after = self.turn.map_or(Bound::Unbounded, Bound::Excluded);
+        let after = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);
         let mut asked: SmallVec<[MemberIndex; 4]> =
-            self.wanted.range((after, Bound::Unbounded)).copied().take(MAX_ASKED).collect();
+            self.wanted.range((after, Bound::Unbounded)).copied().take(MAX_REQUESTED).collect();
         if asked.is_empty() {
-            asked = self.wanted.iter().copied().take(MAX_ASKED).collect();
+            asked = self.wanted.iter().copied().take(MAX_REQUESTED).collect();
         }
         let subject = *asked.first()?;
-        self.turn = asked.last().copied();
+        self.cursor = asked.last().copied();
         let anybody = table.pick(rng, 1, |_| true).first().copied();
         let peer = if rng.below(2) == 0 { anybody.unwrap_or(subject) } else { subject };
         Some((table.get(contact.unwrap_or(peer))?.addr.clone(), asked))
@@ -160,7 +160,7 @@ impl Profiles {
 impl<P: Peer> Table<P> {
     /// Returns a member's profile, once it has arrived.
     pub(in crate::membership) fn profile(&self, index: MemberIndex) -> Option<wire::membership::Profile<'_>> {
-        let profile = self.get(index).and_then(|_| self.notes(index).profile())?;
+        let profile = self.get(index).and_then(|_| self.state(index).profile())?;
         Some(wire::membership::Profile {
             member: self.row(index).member,
             version: profile.version,
@@ -202,9 +202,9 @@ impl<P: Peer> Membership<P> {
         if !from.is_known() {
             return;
         }
-        let known = ids.iter().take(MAX_ASKED).filter_map(|id| cx.table.find(id));
+        let known = ids.iter().take(MAX_REQUESTED).filter_map(|id| cx.table.find(id));
         let members: SmallVec<[MemberIndex; 4]> =
-            known.filter(|index| cx.table.notes(*index).profile().is_some()).collect();
+            known.filter(|index| cx.table.state(*index).profile().is_some()).collect();
         let needs_frame = |index: &MemberIndex| {
             let room = |version| self.room_for_metadata(cx, *index, version, cx.config.transport.datagram_mtu);
             cx.table.profile(*index).is_some_and(|profile| profile.metadata.len() > room(profile.version))
@@ -228,7 +228,7 @@ impl<P: Peer> Membership<P> {
         let hints = cx.table.hints(index).1.len();
         let numbers = [cx.table.row(index).member.generation, version, hints as u64];
         let numbers = numbers.into_iter().flat_map(varint::encode).count();
-        let zone = cx.table.notes(index).zone().len();
+        let zone = cx.table.state(index).zone().len();
         let signature = if self.signing.is_on() { SIGNATURE_OVERHEAD } else { 0 };
         len.saturating_sub(PROFILE_OVERHEAD + numbers + hints + zone + signature)
     }
@@ -244,27 +244,27 @@ impl<P: Peer> Membership<P> {
         let Some(index) = cx.table.find(profile.member.id).filter(|index| *index != ME) else { return };
         let too_large = profile.metadata.len() > cx.config.membership.max_metadata || profile.hints.len() > MAX_HINTS;
         let known = cx.table.row(index).member == profile.member;
-        let notes = cx.table.notes(index);
-        let newest = notes.profile_version();
-        if !known || !(notes.held_version() + 1..=newest).contains(&profile.version) {
+        let state = cx.table.state(index);
+        let newest = state.profile_version();
+        if !known || !(state.stored_version() + 1..=newest).contains(&profile.version) {
             return;
         }
         #[cfg(feature = "identities")]
         if !self.verify_profile(cx, index, &profile, signature) {
             return;
         }
-        let notes = cx.table.notes_mut(index);
+        let state = cx.table.state_mut(index);
         if too_large {
             if profile.version == newest {
                 explain!(WARN, member = %profile.member.id, "metadata refused: it exceeds `membership.max_metadata`");
                 cx.stats.ignored_sections += 1;
-                notes.refuse_profile();
+                state.refuse_profile();
                 self.profiles.unwanted(index);
                 cx.table.revise(index);
             }
             return;
         }
-        notes.set_profile(Profile {
+        state.set_profile(Profile {
             newest,
             version: profile.version,
             is_refused: false,
@@ -275,9 +275,9 @@ impl<P: Peer> Membership<P> {
             zone_hash: None,
         });
         #[cfg(feature = "broadcast")]
-        cx.table.note_zone(index);
+        cx.table.update_zone(index);
         cx.table.revise(index);
-        self.profiles.came(from);
+        self.profiles.record_arrival(from);
         if Advert::split(profile.hints).1.is_some() {
             cx.table.signals.raise(Signal::Advert);
         }
@@ -285,7 +285,7 @@ impl<P: Peer> Membership<P> {
             self.profiles.unwanted(index);
         }
         if cx.table.row(index).status.is_live() {
-            self.tell(cx, index, MemberChange::Updated);
+            self.emit_event(cx, index, MemberChange::Updated);
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::wire::{NoSpace, Writer, tag};
 const MAX_RUNS: usize = 4;
 const PAGES_PER_RUN: u8 = 2;
 /// A digest is assumed to come from a joiner if this node has more than this many members per bucket of the digest.
-const JOINERS_BUCKET: usize = 64;
+const JOINER_MEMBERS_PER_BUCKET: usize = 64;
 /// Maximum number of catch-up requests by a joiner, after which it relies on fingerprint mismatches.
 const CATCH_UP_TRIES: u8 = 24;
 /// Transfers of more than this many records (about two datagrams) may use the stream lane.
@@ -35,7 +35,7 @@ const MAX_CORRECTIONS: usize = 128;
 
 /// Number of comparisons without a table change before exponential backoff starts, and the maximum number of doublings.
 /// Tables can differ permanently, for example if one of them is full.
-const BRISK_COMPARISONS: u8 = 8;
+const COMPARISONS_BEFORE_BACKOFF: u8 = 8;
 const MAX_DOUBLINGS: u8 = 7;
 
 /// A range of the table that is queued for sending.
@@ -57,10 +57,10 @@ pub(in crate::membership) struct Repair<P> {
     /// The number of live members that the contact reported, and the remaining number of catch-up requests.
     expected: usize,
     tries: u8,
-    told: Instant,
+    newest_sent_at: Instant,
     pages: u16,
     /// Number of comparisons since the table last changed, and the fingerprint after that change.
-    fruitless: u8,
+    without_progress: u8,
     fingerprint: u32,
     /// The start of the current rate limit period, and the number of transfers requested in it.
     served: (Instant, u32),
@@ -74,9 +74,9 @@ impl<P: Peer> Repair<P> {
             last: now,
             expected: 0,
             tries: 0,
-            told: now,
+            newest_sent_at: now,
             pages: 0,
-            fruitless: 0,
+            without_progress: 0,
             fingerprint: 0,
             served: (now, 0),
         }
@@ -92,7 +92,7 @@ impl<P: Peer> Repair<P> {
         let interval = cx.config.membership.sync_pause();
         let has_changed = core::mem::replace(&mut self.fingerprint, cx.table.fingerprint()) != self.fingerprint;
         if has_changed || cx.now.since(self.last) > backoff(interval * 2, MAX_DOUBLINGS, MAX_DOUBLINGS) {
-            self.fruitless = 0;
+            self.without_progress = 0;
         }
         if self.is_backing_off() && cx.now < self.last + self.back_off(interval) {
             return;
@@ -104,17 +104,17 @@ impl<P: Peer> Repair<P> {
     }
 
     fn is_backing_off(&self) -> bool {
-        self.fruitless > BRISK_COMPARISONS
+        self.without_progress > COMPARISONS_BEFORE_BACKOFF
     }
 
     /// Applies exponential backoff to `pause` while comparisons make no progress.
     fn back_off(&self, pause: Duration) -> Duration {
-        backoff(pause, self.fruitless.saturating_sub(BRISK_COMPARISONS), MAX_DOUBLINGS)
+        backoff(pause, self.without_progress.saturating_sub(COMPARISONS_BEFORE_BACKOFF), MAX_DOUBLINGS)
     }
 
     /// Resets the backoff, because a comparison has found a difference that further ones will resolve.
     pub(in crate::membership) fn expect_progress(&mut self) {
-        self.fruitless = 0;
+        self.without_progress = 0;
     }
 
     /// Starts fetching missing members from random peers at short intervals, after joining through a contact with
@@ -139,10 +139,10 @@ impl<P: Peer> Repair<P> {
 
     /// Whether the rate limit allows sending the latest changes to a peer whose fingerprint differs, as it is probably
     /// missing them.
-    pub(in crate::membership) fn may_tell_newest(&mut self, now: Instant, interval: Duration) -> bool {
-        let may = now.since(self.told) >= self.back_off(interval);
+    pub(in crate::membership) fn may_send_newest(&mut self, now: Instant, interval: Duration) -> bool {
+        let may = now.since(self.newest_sent_at) >= self.back_off(interval);
         if may {
-            self.told = now;
+            self.newest_sent_at = now;
         }
         may
     }
@@ -174,7 +174,7 @@ impl<P: Peer> Repair<P> {
             return Some(None);
         }
         self.tries = 0;
-        self.fruitless = self.fruitless.saturating_add(1);
+        self.without_progress = self.without_progress.saturating_add(1);
         Some(self.with.take())
     }
 }
@@ -187,7 +187,7 @@ impl<P: Peer> Membership<P> {
         let Some(with) = self.repair.due(cx.now, &cx.config.membership, live) else { return };
         if was_catching_up && !self.repair.is_catching_up() {
             // Ask now, because during a rolling restart the others soon forget which members have left.
-            self.ask_about_former_members(cx);
+            self.request_former_records(cx);
         }
         let partner = || self.random_partner(cx).map(|index| cx.table.row(index).addr.clone());
         if let Some(peer) = with.or_else(partner) {
@@ -230,7 +230,7 @@ impl<P: Peer> Membership<P> {
         let mut runs = 0;
         let mut at = 0;
         // A joiner asks many members, so one page from each is enough.
-        let joins = cx.table.live().len() > JOINERS_BUCKET << digest.log_buckets;
+        let joins = cx.table.live().len() > JOINER_MEMBERS_PER_BUCKET << digest.log_buckets;
         let (most, pages) = if joins { (1, 1) } else { (MAX_RUNS, PAGES_PER_RUN) };
         if !self.repair.may_serve(cx.now) {
             return;
@@ -299,7 +299,7 @@ impl<P: Peer> Membership<P> {
         page: &TablePage<'_, P>,
     ) {
         let number = self.repair.number_page();
-        let mut better: SmallVec<[MemberIndex; 4]> = SmallVec::new();
+        let mut corrections: SmallVec<[MemberIndex; 4]> = SmallVec::new();
         let catching_up = self.repair.is_catching_up();
         for record in page.records.iter() {
             let unknown = cx.table.find(record.member.id).is_none();
@@ -310,26 +310,26 @@ impl<P: Peer> Membership<P> {
                 self.updates.remove(index);
             }
             if applied == Applied::Older && self.may_correct(cx, from, index) {
-                better.push(index);
+                corrections.push(index);
             }
-            cx.table.notes_mut(index).page = number;
+            cx.table.state_mut(index).page = number;
         }
         if !page.answer || !from.is_known() || !self.is_running() {
             return;
         }
         let mut first = page.first;
-        while better.len() < MAX_CORRECTIONS {
+        while corrections.len() < MAX_CORRECTIONS {
             let (mine, covered) = cx.table.range(first, page.last, MAX_CORRECTIONS);
-            better.extend(mine.into_iter().filter(|index| cx.table.notes(*index).page != number));
+            corrections.extend(mine.into_iter().filter(|index| cx.table.state(*index).page != number));
             if covered >= page.last {
                 break;
             }
             first = covered + 1;
         }
-        if !better.is_empty() {
+        if !corrections.is_empty() {
             let to = from.addr.clone();
-            let to = if better.len() > LARGE { Target::preferring_stream(cx, to) } else { Target::to(to) };
-            self.intents.push(cx.stats, to, Intent::Records(better));
+            let to = if corrections.len() > LARGE { Target::preferring_stream(cx, to) } else { Target::to(to) };
+            self.intents.push(cx.stats, to, Intent::Records(corrections));
         }
     }
 }

@@ -13,7 +13,7 @@ use super::apply::{Applied, compare};
 use super::signing::{self, Signer};
 use crate::error::PacketError;
 use crate::identity::Identity;
-use crate::membership::detection::checks::Claimed;
+use crate::membership::detection::checks::PendingClaim;
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::membership::{Claim, Membership, Record};
 use crate::peer::Peer;
@@ -40,10 +40,10 @@ impl<P: Peer> Membership<P> {
         let refused = cx.table.indices().filter(|index| *index != ME && !accepts(*index));
         for index in refused.collect::<Vec<_>>() {
             let row = cx.table.row(index);
-            let claimed = Claimed { claim: Claim::Left, member: row.member, incarnation: row.incarnation };
+            let claimed = PendingClaim { claim: Claim::Left, member: row.member, incarnation: row.incarnation };
             if row.status.is_live() {
                 self.checks.close(cx.table, index);
-                self.enter(cx, index, claimed);
+                self.apply_claim(cx, index, claimed);
             }
             // Each member has its own allow list, so do not gossip the removal.
             self.updates.remove(index);
@@ -73,7 +73,7 @@ impl<P: Peer> Membership<P> {
     pub(in crate::membership) fn repeat_signature(&mut self, cx: &mut Cx<'_, P>) {
         let repeats = self.takes_unsigned() == Some(true) && self.is_running();
         if repeats && cx.rng.below(1 + cx.table.live().len() / 16) == 0 {
-            self.restate(cx, |_| ());
+            self.republish(cx, |_| ());
         }
     }
 
@@ -112,10 +112,10 @@ impl<P: Peer> Membership<P> {
         }
         // A member that was removed for lacking a signature may still present one.
         let gone = |row: MemberIndex| !cx.table.row(row).status.is_live() && !signer.has(row);
-        let put_out = !signer.takes_unsigned() && row.is_some_and(gone);
+        let was_removed = !signer.takes_unsigned() && row.is_some_and(gone);
         // Any member could impersonate a generation that is not in the table, because there is no pairwise key for it.
         let unproved = !signer.takes_unsigned() && row.is_some() && proof == Proof::Fresh;
-        Ok(if put_out && proof != Proof::MaybeReplayed || unproved { Proof::Shared } else { proof })
+        Ok(if was_removed && proof != Proof::MaybeReplayed || unproved { Proof::Shared } else { proof })
     }
 
     /// Handles a section of a packet that any member could have forged. Requests are answered, responses count if they
@@ -123,7 +123,7 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn handle_unproved(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(_) => {
-                self.ask_for_signature(cx, from);
+                self.request_signature(cx, from);
                 self.handle_possible_replay(cx, from, section);
                 // After a partition, pings use the shared cluster key. The sender must learn of its verdict, or it
                 // would stay down.
@@ -144,7 +144,7 @@ impl<P: Peer> Membership<P> {
 
     /// Sends a join request to a member that was removed for lacking a signature, at most once per `join_timeout`. If
     /// the member has a key pair, the response includes its signature.
-    fn ask_for_signature(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+    fn request_signature(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let (Some(signer), Some(row)) = (&self.signing.0, from.row) else { return };
         let lacks = !signer.has(row) && signer.accepts(from.sender.id) && cx.table.row(row).addr == *from.addr;
         if lacks && self.handshakes.get(from.addr).is_none() {
@@ -174,30 +174,31 @@ impl<P: Peer> Membership<P> {
             return self.merge(cx, record, first_hand);
         }
         let heard = signed.is_some_and(|index| signer.knows(cx.table, index, record, &signatures));
-        let by_itself = signatures.verdict.is_none() && !matches!(record.claim, Claim::Down { .. });
+        let is_self_signed = signatures.verdict.is_none() && !matches!(record.claim, Claim::Down { .. });
         // If the verdict refers to a record that has already been verified, do not verify the subject's signature
         // again.
-        if (by_itself || !heard) && !self.is_by_subject(cx, record, &signatures) {
+        if (is_self_signed || !heard) && !self.is_signed_by_subject(cx, record, &signatures) {
             return Applied::Known;
         }
         let Some(index) = known else {
-            return if by_itself || self.is_by_member(cx, record, &signatures) {
+            return if is_self_signed || self.is_signed_by_member(cx, record, &signatures) {
                 let applied = self.admit(cx, record);
-                self.keep_signatures(cx, record, signatures);
+                self.store_signatures(cx, record, signatures);
                 applied
             } else {
                 Applied::Known
             };
         };
-        if by_itself || !cx.table.row(index).status.is_live() && self.is_by_member(cx, record, &signatures) {
+        if is_self_signed || !cx.table.row(index).status.is_live() && self.is_signed_by_member(cx, record, &signatures)
+        {
             self.accept(cx, index, record, true);
-            self.keep_signatures(cx, record, signatures);
+            self.store_signatures(cx, record, signatures);
         } else if cx.table.row(index).status.is_live() {
             if !heard {
                 self.accept(cx, index, &Record { claim: Claim::Alive, addr: record.addr.clone(), ..*record }, true);
-                self.keep_signatures(cx, record, Signatures { verdict: None, ..signatures });
+                self.store_signatures(cx, record, Signatures { verdict: None, ..signatures });
             }
-            self.weigh_signed(cx, index, record, &signatures);
+            self.check_signed_claim(cx, index, record, &signatures);
         }
         Applied::Known
     }
@@ -211,8 +212,8 @@ impl<P: Peer> Membership<P> {
         if order == Ordering::Less || order == Ordering::Equal && known.addr == record.addr {
             return if order == Ordering::Less { Applied::Older } else { Applied::Known };
         }
-        let by_itself = signatures.verdict.is_none() && !matches!(record.claim, Claim::Down { .. });
-        if (by_itself || !heard) && !self.is_by_subject(cx, record, signatures) {
+        let is_self_signed = signatures.verdict.is_none() && !matches!(record.claim, Claim::Down { .. });
+        if (is_self_signed || !heard) && !self.is_signed_by_subject(cx, record, signatures) {
             return Applied::Known;
         }
         if let Some(signer) = &mut self.signing.0 {
@@ -221,27 +222,33 @@ impl<P: Peer> Membership<P> {
         // A node that is alone after a restart may not know who declared it down, and cannot learn of that member while
         // it is considered down.
         let is_alone = heard && cx.table.live().len() == 1 && matches!(record.claim, Claim::Down { .. });
-        if by_itself || is_alone || self.is_by_member(cx, record, signatures) {
+        if is_self_signed || is_alone || self.is_signed_by_member(cx, record, signatures) {
             self.apply_to_me(cx, record);
         }
         Applied::Known
     }
 
     /// Verifies the signature of a claim that a live member is down or has left, and then checks the claim with pings.
-    fn weigh_signed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, record: &Record<P>, signatures: &Signatures) {
-        if self.is_settled(cx, index) || !self.is_by_member(cx, record, signatures) {
+    fn check_signed_claim(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        index: MemberIndex,
+        record: &Record<P>,
+        signatures: &Signatures,
+    ) {
+        if self.is_redundant_claim(cx, index) || !self.is_signed_by_member(cx, record, signatures) {
             return;
         }
         if let Some(signer) = &mut self.signing.0 {
-            signer.keep_claim(index, signatures.verdict.map(|verdict| (record.claim, verdict)));
+            signer.store_claim(index, signatures.verdict.map(|verdict| (record.claim, verdict)));
         }
         let author = signatures.verdict.and_then(|verdict| cx.table.find(id_of(&verdict.by))).unwrap_or(ME);
         let Record { claim, member, incarnation, .. } = *record;
-        self.weigh(cx, index, author, Claimed { claim, member, incarnation });
+        self.check_claim(cx, index, author, PendingClaim { claim, member, incarnation });
     }
 
     /// Whether the record's subject has signed its address, profile version and incarnation.
-    fn is_by_subject(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> bool {
+    fn is_signed_by_subject(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> bool {
         let Some(signer) = &mut self.signing.0 else { return false };
         let own = signatures.subject.filter(|own| id_of(&own.by) == record.member.id);
         let Some(own) = own.filter(|_| signer.admits(cx, record.member.id, signatures.pass)) else {
@@ -250,17 +257,17 @@ impl<P: Peer> Membership<P> {
         };
         let claim = if signatures.verdict.is_some() { Claim::Alive } else { record.claim };
         let message = signing::statement(cx.hashes, &Record { claim, addr: record.addr.clone(), ..*record });
-        signer.is_right(cx.now, cx.stats, &message, &own)
+        signer.verify(cx.now, cx.stats, &message, &own)
     }
 
     /// Whether the packet's next record is signed with this node's own key pair.
-    pub(in crate::membership) fn is_by_namesake(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
+    pub(in crate::membership) fn is_signed_by_namesake(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
         let Some(signatures) = self.signing.0.as_mut().map(|signer| signer.next()) else { return false };
-        record.member.id == cx.me.id && self.is_by_subject(cx, record, &signatures)
+        record.member.id == cx.me.id && self.is_signed_by_subject(cx, record, &signatures)
     }
 
     /// Whether a known member has signed the claim that the record's subject is down or has left.
-    fn is_by_member(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> bool {
+    fn is_signed_by_member(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> bool {
         let Some(signer) = &mut self.signing.0 else { return false };
         let Some(verdict) = signatures.verdict else { return signer.takes_unsigned() };
         let by = id_of(&verdict.by);
@@ -269,21 +276,21 @@ impl<P: Peer> Membership<P> {
             cx.stats.statements_refused += 1;
             return false;
         }
-        signer.is_right(cx.now, cx.stats, &signing::verdict(cx.hashes, record), &verdict)
+        signer.verify(cx.now, cx.stats, &signing::verdict(cx.hashes, record), &verdict)
     }
 
-    fn keep_signatures(&mut self, cx: &Cx<'_, P>, record: &Record<P>, signatures: Signatures) {
+    fn store_signatures(&mut self, cx: &Cx<'_, P>, record: &Record<P>, signatures: Signatures) {
         if let (Some(signer), Some(index)) = (&mut self.signing.0, cx.table.find(record.member.id)) {
-            signer.keep(index, Signatures { pass: signer.pass(record.member.id).or(signatures.pass), ..signatures });
+            signer.store(index, Signatures { pass: signer.pass(record.member.id).or(signatures.pass), ..signatures });
         }
     }
 
     /// Signs a verdict in this node's name before it is applied, unless another member has already signed it.
-    pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, P>, index: MemberIndex, claimed: Claimed) -> Claimed {
+    pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) -> PendingClaim {
         let Some(signer) = &mut self.signing.0 else { return claimed };
         let own = signer.sign_verdict(cx, index, claimed.claim);
         let claim = if own && claimed.claim != Claim::Left { Claim::Down { by: cx.me.id } } else { claimed.claim };
-        Claimed { claim, ..claimed }
+        PendingClaim { claim, ..claimed }
     }
 
     /// Verifies and stores a profile's signature. Returns true if it is valid, or if none is required.
@@ -299,11 +306,11 @@ impl<P: Peer> Membership<P> {
             return signer.takes_unsigned();
         }
         let own = signature.filter(|own| id_of(&own.by) == profile.member.id);
-        let Some(own) = own.filter(|own| signer.is_right(cx.now, cx.stats, &signing::profile(cx.hashes, profile), own))
+        let Some(own) = own.filter(|own| signer.verify(cx.now, cx.stats, &signing::profile(cx.hashes, profile), own))
         else {
             return false;
         };
-        signer.keep_profile(index, own);
+        signer.store_profile(index, own);
         true
     }
 }

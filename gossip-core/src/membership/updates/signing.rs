@@ -21,15 +21,15 @@ use crate::wire::{ClusterKey, NoSpace, Signature, Signatures, Writer};
 
 /// Maximum number of signature verifications per second, applied separately to authenticated and unauthenticated
 /// senders. Each budget is about 5 % of a server core.
-const MAX_CHECKS: u32 = 1000;
+const MAX_VERIFICATIONS: u32 = 1000;
 /// Number of invalid signatures after which a member is temporarily banned. Honest members forward only what they have
 /// verified.
 const STRIKES: u8 = 3;
 /// Invalid signatures less than this far apart accumulate. It is also the duration of the first ban, which doubles with
 /// each further ban, up to a factor of 64.
-const SILENCE: Duration = Duration::from_secs(60);
+const BAN_DURATION: Duration = Duration::from_secs(60);
 /// Maximum number of offenders tracked. At the limit, the oldest is evicted.
-const MAX_CONVICTS: usize = 64;
+const MAX_OFFENDERS: usize = 64;
 
 /// A node's signing state, which is empty if it has no key pair.
 #[derive(Debug)]
@@ -48,22 +48,22 @@ pub(in crate::membership) struct Signer {
     /// The sender of the current packet, if it is individually authenticated.
     sender: Option<NodeId>,
     /// The members that have sent invalid signatures.
-    convicts: VecDeque<Convict>,
-    checks: Checks,
+    offenders: VecDeque<Offender>,
+    budget: VerificationBudget,
     /// The highest generation seen in a record signed with this node's key pair.
     pub(in crate::membership) heard: u64,
 }
 
 /// Counts the signature verifications in the current second.
 #[derive(Debug, Default)]
-struct Checks {
+struct VerificationBudget {
     second: u64,
-    unproved: u32,
-    proved: u32,
+    unauthenticated: u32,
+    authenticated: u32,
     by_sender: BTreeMap<NodeId, u32>,
 }
 
-impl Checks {
+impl VerificationBudget {
     /// Counts a verification if the rate limit allows it. One member can use at most half of the budget for
     /// authenticated senders.
     fn take(&mut self, now: Instant, sender: Option<NodeId>) -> bool {
@@ -78,22 +78,23 @@ impl Checks {
         };
         match sender {
             Some(id) => {
-                take(self.by_sender.entry(id).or_default(), MAX_CHECKS / 2) && take(&mut self.proved, MAX_CHECKS)
+                take(self.by_sender.entry(id).or_default(), MAX_VERIFICATIONS / 2)
+                    && take(&mut self.authenticated, MAX_VERIFICATIONS)
             }
-            None => take(&mut self.unproved, MAX_CHECKS),
+            None => take(&mut self.unauthenticated, MAX_VERIFICATIONS),
         }
     }
 }
 
 /// A member that has sent invalid signatures.
 #[derive(Clone, Copy, Debug)]
-struct Convict {
+struct Offender {
     id: NodeId,
     /// Number of invalid signatures, and the time of the most recent one.
     strikes: u8,
     at: Instant,
     /// Number of bans so far, and when the latest one ends.
-    times: u32,
+    bans: u32,
     until: Instant,
 }
 
@@ -131,7 +132,7 @@ impl Signing {
     }
 
     /// Whether a claim about this member may be forwarded while it is being verified.
-    pub(super) fn passes_on(&self, index: MemberIndex) -> bool {
+    pub(super) fn may_forward_claim(&self, index: MemberIndex) -> bool {
         self.row(index).is_none_or(|row| row.claimed.is_some())
     }
 
@@ -189,9 +190,9 @@ impl Signing {
 
 impl Signer {
     pub(in crate::membership) fn new(key: KeyPair, roster: Roster) -> Self {
-        let (incoming, rows, convicts) = (Vec::new(), Vec::new(), VecDeque::new());
-        let (admitted, checks) = (BTreeMap::new(), Checks::default());
-        Self { key, roster, admitted, incoming, rows, sender: None, convicts, checks, heard: 0 }
+        let (incoming, rows, offenders) = (Vec::new(), Vec::new(), VecDeque::new());
+        let (admitted, budget) = (BTreeMap::new(), VerificationBudget::default());
+        Self { key, roster, admitted, incoming, rows, sender: None, offenders, budget, heard: 0 }
     }
 
     /// Replaces the allow list, and re-evaluates the certificates of all members.
@@ -223,7 +224,7 @@ impl Signer {
             // Members forward certificates without verifying them, so an invalid one does not count against the sender.
             self.admitted.get(&id) != Some(pass)
                 && self.roster.takes_pass(id, id_of(&pass.by))
-                && self.may_check(cx.now, cx.stats)
+                && self.may_verify(cx.now, cx.stats)
                 && is_pass(cx.hashes, id, pass)
         });
         if let Some(pass) = new {
@@ -280,7 +281,7 @@ impl Signer {
     }
 
     /// Stores the signatures of a record that has been applied to the table.
-    pub(in crate::membership) fn keep(&mut self, index: MemberIndex, record: Signatures) {
+    pub(in crate::membership) fn store(&mut self, index: MemberIndex, record: Signatures) {
         if self.rows.len() <= index.number() {
             self.rows.resize(index.number() + 1, None);
         }
@@ -292,13 +293,13 @@ impl Signer {
     }
 
     /// Stores the signature of a claim that is about to be verified with pings.
-    pub(super) fn keep_claim(&mut self, index: MemberIndex, claimed: Option<(Claim, Signature)>) {
+    pub(super) fn store_claim(&mut self, index: MemberIndex, claimed: Option<(Claim, Signature)>) {
         if let Some(Some(row)) = self.rows.get_mut(index.number()) {
             row.claimed = claimed;
         }
     }
 
-    pub(super) fn keep_profile(&mut self, index: MemberIndex, profile: Signature) {
+    pub(super) fn store_profile(&mut self, index: MemberIndex, profile: Signature) {
         if let Some(Some(row)) = self.rows.get_mut(index.number()) {
             row.profile = Some(profile);
         }
@@ -317,17 +318,17 @@ impl Signer {
     /// Signs this node's own record and profile.
     pub(super) fn sign_own(&mut self, key: &ClusterKey, table: &Table<impl Peer>) {
         let record = self.key.sign(&statement(key, &table.record(ME)));
-        self.keep(ME, Signatures { subject: Some(record), verdict: None, pass: self.key.pass() });
+        self.store(ME, Signatures { subject: Some(record), verdict: None, pass: self.key.pass() });
         if let Some(own) = table.profile(ME) {
-            self.keep_profile(ME, self.key.sign(&profile(key, &own)));
+            self.store_profile(ME, self.key.sign(&profile(key, &own)));
         }
     }
 
     /// Counts a signature verification, unless the sender is banned or the rate limit is reached. Returns whether it
     /// may proceed.
-    fn may_check(&mut self, now: Instant, stats: &mut Stats) -> bool {
-        let ignored = |convict: &Convict| Some(convict.id) == self.sender && now < convict.until;
-        if self.convicts.iter().any(ignored) || !self.checks.take(now, self.sender) {
+    fn may_verify(&mut self, now: Instant, stats: &mut Stats) -> bool {
+        let ignored = |offender: &Offender| Some(offender.id) == self.sender && now < offender.until;
+        if self.offenders.iter().any(ignored) || !self.budget.take(now, self.sender) {
             stats.signatures_unchecked += 1;
             return false;
         }
@@ -336,34 +337,34 @@ impl Signer {
     }
 
     /// Verifies a signature. Returns false if it is invalid, or if the verification is not allowed.
-    pub(super) fn is_right(&mut self, now: Instant, stats: &mut Stats, message: &[u8], signature: &Signature) -> bool {
-        if !self.may_check(now, stats) {
+    pub(super) fn verify(&mut self, now: Instant, stats: &mut Stats, message: &[u8], signature: &Signature) -> bool {
+        if !self.may_verify(now, stats) {
             return false;
         }
         let right = is_signed(message, signature);
         if !right {
             stats.signatures_wrong += 1;
-            self.convict(now);
+            self.record_offence(now);
         }
         right
     }
 
     /// Counts an invalid signature against the packet's sender.
-    fn convict(&mut self, now: Instant) {
+    fn record_offence(&mut self, now: Instant) {
         let Some(id) = self.sender else { return };
-        let known = self.convicts.iter().position(|convict| convict.id == id);
-        let known = known.and_then(|at| self.convicts.remove(at));
-        let mut convict = known.unwrap_or(Convict { id, strikes: 0, at: now, times: 0, until: Instant::ZERO });
-        convict.strikes = if now.since(convict.at) < SILENCE { convict.strikes + 1 } else { 1 };
-        convict.at = now;
-        if convict.strikes == STRIKES {
-            (convict.strikes, convict.until) = (0, now + SILENCE * (1 << convict.times));
-            convict.times = (convict.times + 1).min(6);
+        let known = self.offenders.iter().position(|offender| offender.id == id);
+        let known = known.and_then(|at| self.offenders.remove(at));
+        let mut offender = known.unwrap_or(Offender { id, strikes: 0, at: now, bans: 0, until: Instant::ZERO });
+        offender.strikes = if now.since(offender.at) < BAN_DURATION { offender.strikes + 1 } else { 1 };
+        offender.at = now;
+        if offender.strikes == STRIKES {
+            (offender.strikes, offender.until) = (0, now + BAN_DURATION * (1 << offender.bans));
+            offender.bans = (offender.bans + 1).min(6);
         }
-        if self.convicts.len() == MAX_CONVICTS {
-            self.convicts.pop_front();
+        if self.offenders.len() == MAX_OFFENDERS {
+            self.offenders.pop_front();
         }
-        self.convicts.push_back(convict);
+        self.offenders.push_back(offender);
     }
 }
 
@@ -419,20 +420,20 @@ mod tests {
         let mut checked = |seconds: u64, sender: Option<&str>, message: &[u8]| {
             let before = stats.signatures_checked;
             signer.begin(&[], sender.map(NodeId::from_name));
-            let is_right = signer.is_right(Instant::from_micros(seconds * 1_000_000), &mut stats, message, &right);
-            (is_right, stats.signatures_checked > before)
+            let verify = signer.verify(Instant::from_micros(seconds * 1_000_000), &mut stats, message, &right);
+            (verify, stats.signatures_checked > before)
         };
-        for (from, silence) in [(0, 60), (1000, 120), (2000, 240)] {
+        for (from, ban) in [(0, 60), (1000, 120), (2000, 240)] {
             assert_eq!(
                 [0; 4].map(|_| checked(from, Some("liar"), b"wrong")),
                 [(false, true), (false, true), (false, true), (false, false)]
             );
             assert_eq!(checked(from, Some("honest"), b"right"), (true, true));
-            assert_eq!(checked(from + silence - 1, Some("liar"), b"right"), (false, false));
-            assert_eq!(checked(from + silence, Some("liar"), b"right"), (true, true));
+            assert_eq!(checked(from + ban - 1, Some("liar"), b"right"), (false, false));
+            assert_eq!(checked(from + ban, Some("liar"), b"right"), (true, true));
         }
         // Unauthenticated packets do not get anyone banned, but they share a rate limit.
-        assert_eq!((0..3000).filter(|_| checked(5000, None, b"wrong").1).count(), MAX_CHECKS as usize);
+        assert_eq!((0..3000).filter(|_| checked(5000, None, b"wrong").1).count(), MAX_VERIFICATIONS as usize);
         assert_eq!(checked(5000, Some("honest"), b"right"), (true, true));
     }
 
@@ -453,10 +454,10 @@ mod tests {
 
     #[test]
     fn one_member_cannot_use_up_the_checks_of_all() {
-        let mut checks = Checks::default();
+        let mut budget = VerificationBudget::default();
         let mut flood = |second: u64, sender: Option<&str>| {
             let (now, sender) = (Instant::from_micros(second * 1_000_000), sender.map(NodeId::from_name));
-            (0..10_000).filter(|_| checks.take(now, sender)).count()
+            (0..10_000).filter(|_| budget.take(now, sender)).count()
         };
         assert_eq!([None, Some("a"), Some("b"), Some("c")].map(|sender| flood(0, sender)), [1000, 500, 500, 0]);
         assert_eq!(flood(1, Some("a")), 500);
@@ -468,10 +469,10 @@ mod tests {
         let (mut stats, right) = (Stats::default(), signer.key.sign(b"right"));
         let mut is_heard = |sender: usize, message: &[u8]| {
             signer.begin(&[], Some(NodeId::from_name(&format!("{sender}"))));
-            signer.is_right(Instant::ZERO, &mut stats, message, &right)
+            signer.verify(Instant::ZERO, &mut stats, message, &right)
         };
         assert!((0..3).all(|_| !is_heard(0, b"wrong")) && !is_heard(0, b"right"));
-        assert!((1..MAX_CONVICTS).all(|other| !is_heard(other, b"wrong")) && !is_heard(0, b"right"));
-        assert!(!is_heard(MAX_CONVICTS, b"wrong") && is_heard(0, b"right"));
+        assert!((1..MAX_OFFENDERS).all(|other| !is_heard(other, b"wrong")) && !is_heard(0, b"right"));
+        assert!(!is_heard(MAX_OFFENDERS, b"wrong") && is_heard(0, b"right"));
     }
 }

@@ -29,7 +29,7 @@ impl Signing {
         Ok(())
     }
 
-    pub(super) fn passes_on(&self, _: MemberIndex) -> bool {
+    pub(super) fn may_forward_claim(&self, _: MemberIndex) -> bool {
         true
     }
 

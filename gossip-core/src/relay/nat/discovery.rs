@@ -5,14 +5,14 @@ use core::time::Duration;
 
 use gossip_collections::sort;
 
-use super::{CHECK_PAUSE, DATAGRAM_ROUNDS, DOUBT_PAUSE, DOUBT_ROUNDS, Kept, Nat, WITNESS_ROUNDS};
+use super::{CHECK_PAUSE, DATAGRAM_ROUNDS, DISCOVERY_PAUSE, MAX_FIRST_ROUNDS, Nat, OwnRelay, TRIGGER_ONLY_ROUNDS};
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::relay::advert::RELAYS;
 use crate::relay::route::{Way, advert};
-use crate::relay::{Relay, put_first};
+use crate::relay::{Relay, move_to_front};
 use crate::time::Instant;
 use crate::wire::relay::flag;
 
@@ -22,27 +22,27 @@ const CONTACTS: usize = 8;
 const CANDIDATES: usize = 8;
 
 impl<P: Peer> Relay<P> {
-    pub(in crate::relay) fn welcomed(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: P, hidden: bool) {
+    pub(in crate::relay) fn handle_welcome(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: P, hidden: bool) {
         let Some(is_elsewhere) = cx.table.live_row(row).map(|row| row.addr != addr) else { return };
         self.remember(row);
         let id = cx.table.row(row).member.id;
         cx.table.signals.contacts.retain(|(other, _)| *other != id);
-        put_first(&mut cx.table.signals.contacts, (id, addr.clone()), CONTACTS);
+        move_to_front(&mut cx.table.signals.contacts, (id, addr.clone()), CONTACTS);
         if is_elsewhere {
-            self.ways(cx, row).seen = Some(addr);
+            self.routes_mut(cx, row).seen = Some(addr);
         }
         if hidden && self.nat.relays.is_empty() {
             // A node that has lost its relays rejoins in every round. Do not restart discovery, or it would never reach
             // the rounds that try connections.
-            let open = self.nat.look.filter(|_| self.nat.is_hidden);
-            (self.nat.look, self.nat.witness) = (open.or(Some((0, cx.now))), Some(row));
+            let open = self.nat.discovery.filter(|_| self.nat.is_hidden);
+            (self.nat.discovery, self.nat.trigger) = (open.or(Some((0, cx.now))), Some(row));
             self.wake(cx.now);
         }
     }
 
     /// Probes random members, whose echoes report this node's observed address. The unresponsive members cannot report
     /// it if they are behind NAT too.
-    pub(in crate::relay) fn ask_for_own_address(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::relay) fn request_observed_address(&mut self, cx: &mut Cx<'_, P>) {
         if self.nat.is_hidden || self.lossy_rounds(cx) > 0 || cx.now < self.budget.asked_for_address + CHECK_PAUSE {
             return;
         }
@@ -53,37 +53,38 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Starts relay discovery, because `witness` appears unable to reach this node's advertised address.
-    pub(in crate::relay) fn doubt_address(&mut self, now: Instant, witness: MemberIndex) {
-        if self.nat.look.is_none() {
-            let at = now.max(self.nat.calm_until);
-            (self.nat.look, self.nat.witness) = (Some((0, at)), Some(witness));
+    /// Starts relay discovery, because `trigger` appears unable to reach this node's advertised address.
+    pub(in crate::relay) fn start_discovery(&mut self, now: Instant, trigger: MemberIndex) {
+        if self.nat.discovery.is_none() {
+            let at = now.max(self.nat.no_discovery_until);
+            (self.nat.discovery, self.nat.trigger) = (Some((0, at)), Some(trigger));
             self.wake(at);
         }
     }
 
     /// Runs one round of probing members as relays. Rounds are frequent while there is no relay, and then continue with
     /// exponential backoff to find closer ones.
-    pub(super) fn look(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, round: u32) {
+    pub(super) fn run_discovery(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, round: u32) {
         let nat = &mut self.nat;
-        if !nat.is_hidden && round >= DOUBT_ROUNDS {
-            return self.stop_looking(cx.now);
+        if !nat.is_hidden && round >= MAX_FIRST_ROUNDS {
+            return self.stop_discovery(cx.now);
         }
         let (is_lost, step) = (nat.relays.is_empty(), cx.config.membership.probe_timeout / 2);
-        let is_good = |relay: &&Kept<P>| relay.serves && !relay.is_contact && relay.access() == nat.good_access();
+        let is_good =
+            |relay: &&OwnRelay<P>| relay.serves && !relay.is_contact && relay.reachability() == nat.good_reachability();
         let good = nat.relays.iter().filter(is_good).count();
         let (factor, longest) = match good {
             _ if is_lost => (1 << round.saturating_sub(DATAGRAM_ROUNDS).min(8), 2),
             0 | 1 => (1 << round.min(12), 30),
             _ => (16 << round.min(12), 600),
         };
-        nat.look = Some((round + 1, cx.now + (step * factor).min(Duration::from_secs(longest))));
-        let mut candidates: Vec<MemberIndex> = nat.witness.into_iter().collect();
-        if nat.is_hidden || round >= WITNESS_ROUNDS {
+        nat.discovery = Some((round + 1, cx.now + (step * factor).min(Duration::from_secs(longest))));
+        let mut candidates: Vec<MemberIndex> = nat.trigger.into_iter().collect();
+        if nat.is_hidden || round >= TRIGGER_ONLY_ROUNDS {
             let table = &*cx.table;
             candidates.extend(nat.former.iter().filter_map(|(id, _)| table.find(*id)));
             let contacts = table.signals.contacts.iter().filter_map(|(id, _)| table.find(*id));
-            candidates.extend(self.favourites.iter().copied().chain(contacts).filter(|_| good < RELAYS));
+            candidates.extend(self.recent_relays.iter().copied().chain(contacts).filter(|_| good < RELAYS));
             // In a cloud, all members may be behind NAT and still be reachable at their observed addresses.
             let takes_hidden = good < RELAYS && round % 2 == 1;
             let is_observed = |row| advert(table, row).is_some_and(|advert| advert.observed::<P>().is_some());
@@ -96,13 +97,14 @@ impl<P: Peer> Relay<P> {
         candidates.retain(|row| *row != ME && cx.table.live_row(*row).is_some() && !self.nat.has(*row));
         let by_stream = self.nat.is_stream_only || is_lost && round >= DATAGRAM_ROUNDS;
         for row in candidates {
-            self.test_addresses(cx, row, flag::KEEP, round >= WITNESS_ROUNDS);
+            self.test_addresses(cx, row, flag::KEEP, round >= TRIGGER_ONLY_ROUNDS);
             // If datagrams reach some members, only the member that triggered discovery can show that they do not reach
             // all.
-            let is_needed = !self.nat.is_at_home || self.nat.witness == Some(row) && !self.is_hidden(cx.table, row);
+            let is_needed =
+                !self.nat.is_seen_at_own_address || self.nat.trigger == Some(row) && !self.is_hidden(cx.table, row);
             if by_stream && is_needed && cx.config.transport.stream.is_some() {
-                let addr = Self::outer_address(cx, row);
-                self.test(cx, row, Way::At(addr, Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
+                let addr = Self::external_address(cx, row);
+                self.probe(cx, row, Way::At(addr, Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
             }
         }
         match &self.nat.former {
@@ -113,9 +115,9 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Ends discovery, because this node is reachable at its advertised address or has found no relay.
-    pub(super) fn stop_looking(&mut self, now: Instant) {
+    pub(super) fn stop_discovery(&mut self, now: Instant) {
         let publish_at = self.nat.is_hidden.then_some(now);
-        self.nat = Nat { calm_until: now + DOUBT_PAUSE, publish_at, ..Nat::new() };
+        self.nat = Nat { no_discovery_until: now + DISCOVERY_PAUSE, publish_at, ..Nat::new() };
         self.wake(now);
     }
 }

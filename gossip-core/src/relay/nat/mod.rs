@@ -11,7 +11,7 @@ use gossip_collections::sort_by_key;
 
 use super::advert::{Advert, RELAYS};
 use super::route::{Arrival, Way};
-use super::{Relay, put_first};
+use super::{Relay, move_to_front};
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Membership, Table};
@@ -22,55 +22,55 @@ use crate::time::{Instant, earliest};
 use crate::wire::relay::{Path, flag};
 
 /// The keepalive intervals for NAT mappings and for connections.
-const KEEP: Duration = Duration::from_secs(5);
-const KEEP_STREAM: Duration = Duration::from_secs(20);
+const KEEPALIVE: Duration = Duration::from_secs(5);
+const STREAM_KEEPALIVE: Duration = Duration::from_secs(20);
 /// Number of missed keepalives after which a relay is ranked last, and after which it is dropped.
-const DOUBTED: u8 = 3;
-const LOST: u8 = 7;
+const SUSPECT_MISSES: u8 = 3;
+const LOST_MISSES: u8 = 7;
 /// How long a replaced relay is kept for members that have not learned of the change yet.
 const GRACE: Duration = Duration::from_secs(20);
 /// Number of discovery rounds before other members than the one that triggered it are probed, before connections are
 /// tried, and before a node that has never had a relay gives up.
-const WITNESS_ROUNDS: u32 = 2;
+const TRIGGER_ONLY_ROUNDS: u32 = 2;
 const DATAGRAM_ROUNDS: u32 = 3;
-const DOUBT_ROUNDS: u32 = 9;
+const MAX_FIRST_ROUNDS: u32 = 9;
 /// Minimum interval between health checks of the relays, and between attempts to discover a first relay.
 const CHECK_PAUSE: Duration = Duration::from_millis(500);
-const DOUBT_PAUSE: Duration = Duration::from_secs(3);
+const DISCOVERY_PAUSE: Duration = Duration::from_secs(3);
 /// Changes to the relays are batched for this long before they are published in the profile.
 const PUBLISH_DELAY: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
 pub(super) struct Nat<P> {
     /// The current relays, best first.
-    relays: Vec<Kept<P>>,
+    relays: Vec<OwnRelay<P>>,
     /// Lost relays and their addresses, most recent first.
     former: Vec<(NodeId, P)>,
     /// The next round of relay discovery, and when it is due.
-    look: Option<(u32, Instant)>,
+    discovery: Option<(u32, Instant)>,
     /// The member whose inability to reach this node triggered discovery.
-    witness: Option<MemberIndex>,
+    trigger: Option<MemberIndex>,
     /// Discovery of a first relay does not start before this time.
-    calm_until: Instant,
+    no_discovery_until: Instant,
     /// Whether this node has had a relay since it was last observed at its advertised address.
     is_hidden: bool,
     is_stream_only: bool,
     /// Whether a member has responded to datagrams during this discovery, and observed this node at its advertised
     /// address.
-    is_at_home: bool,
+    is_seen_at_own_address: bool,
     /// The address that the driver has set, if this node has replaced it with an observed one.
     moved_from: Option<P>,
     publish_at: Option<Instant>,
 }
 
 #[derive(Debug)]
-struct Kept<P> {
+struct OwnRelay<P> {
     row: MemberIndex,
     member: Identity,
     /// The address at which this node reaches the relay.
     addr: P,
     /// This node's address as observed by the relay.
-    sees: P,
+    observed_addr: P,
     /// The lowest measured round-trip time.
     rtt: Duration,
     serves: bool,
@@ -93,23 +93,23 @@ struct Kept<P> {
 
 /// How reachable a relay is for other members, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Access {
+enum Reachability {
     Connections,
     Datagrams,
-    Hidden,
+    BehindNat,
 }
 
-impl<P> Kept<P> {
+impl<P> OwnRelay<P> {
     /// Returns the sort key for relays. Lower is better.
-    fn rank(&self) -> (bool, bool, Access, bool, Duration) {
-        (self.misses >= DOUBTED, !self.serves, self.access(), self.is_contact, self.rtt)
+    fn rank(&self) -> (bool, bool, Reachability, bool, Duration) {
+        (self.misses >= SUSPECT_MISSES, !self.serves, self.reachability(), self.is_contact, self.rtt)
     }
 
-    fn access(&self) -> Access {
+    fn reachability(&self) -> Reachability {
         match (self.has_stream, self.is_hidden) {
-            (true, _) => Access::Connections,
-            (false, false) => Access::Datagrams,
-            (false, true) => Access::Hidden,
+            (true, _) => Reachability::Connections,
+            (false, false) => Reachability::Datagrams,
+            (false, true) => Reachability::BehindNat,
         }
     }
 }
@@ -119,12 +119,12 @@ impl<P: Peer> Nat<P> {
         Self {
             relays: Vec::new(),
             former: Vec::new(),
-            look: None,
-            witness: None,
-            calm_until: Instant::ZERO,
+            discovery: None,
+            trigger: None,
+            no_discovery_until: Instant::ZERO,
             is_hidden: false,
             is_stream_only: false,
-            is_at_home: false,
+            is_seen_at_own_address: false,
             moved_from: None,
             publish_at: None,
         }
@@ -143,7 +143,7 @@ impl<P: Peer> Nat<P> {
     }
 
     /// Records that a member's probe has arrived at this node's advertised address.
-    pub(super) fn tested_at_own_address(&mut self, now: Instant, row: MemberIndex) {
+    pub(super) fn record_probe_at_own_address(&mut self, now: Instant, row: MemberIndex) {
         if let Some(relay) = self.relays.iter_mut().find(|relay| relay.row == row && !relay.reaches_own_address) {
             relay.reaches_own_address = true;
             self.publish_at.get_or_insert(now + PUBLISH_DELAY);
@@ -175,19 +175,23 @@ impl<P: Peer> Nat<P> {
 
     /// Returns the reachability to expect of a good relay. If no relay has accepted a connection, this node may be
     /// unable to open any.
-    fn good_access(&self) -> Access {
-        if self.relays.iter().any(|relay| relay.has_stream) { Access::Connections } else { Access::Datagrams }
+    fn good_reachability(&self) -> Reachability {
+        if self.relays.iter().any(|relay| relay.has_stream) {
+            Reachability::Connections
+        } else {
+            Reachability::Datagrams
+        }
     }
 
     /// Whether to try out a new relay. Only a significantly closer one justifies publishing a new profile.
-    fn wants(&self, new: &Kept<P>) -> bool {
-        let hoped = (false, !new.serves, self.good_access(), new.is_contact, new.rtt * 3 / 2 + CHECK_PAUSE / 100);
+    fn wants(&self, new: &OwnRelay<P>) -> bool {
+        let hoped = (false, !new.serves, self.good_reachability(), new.is_contact, new.rtt * 3 / 2 + CHECK_PAUSE / 100);
         self.relays.len() < 2 * RELAYS && self.relays.get(RELAYS - 1).is_none_or(|other| hoped < other.rank())
     }
 
     /// Returns this node's address as observed by the best relay.
     pub(super) fn observed(&self) -> Option<&P> {
-        self.relays.first().map(|relay| &relay.sees)
+        self.relays.first().map(|relay| &relay.observed_addr)
     }
 }
 
@@ -219,21 +223,21 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Runs the due keepalives, discovery rounds and profile updates, and returns the next deadline.
-    pub(super) fn keep_relays(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>) -> Option<Instant> {
-        if self.nat.look.is_none() && self.nat.publish_at.is_none() {
+    pub(super) fn maintain_relays(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>) -> Option<Instant> {
+        if self.nat.discovery.is_none() && self.nat.publish_at.is_none() {
             return None;
         }
         self.drop_relays(cx, membership);
         for at in 0..self.nat.relays.len() {
-            self.keep_open(cx, at);
+            self.send_keepalive(cx, at);
         }
-        if let Some((round, _)) = self.nat.look.filter(|(_, at)| *at <= cx.now) {
-            self.look(cx, membership, round);
+        if let Some((round, _)) = self.nat.discovery.filter(|(_, at)| *at <= cx.now) {
+            self.run_discovery(cx, membership, round);
         }
         let nat = &mut self.nat;
-        sort_by_key(&mut nat.relays, Kept::rank);
+        sort_by_key(&mut nat.relays, OwnRelay::rank);
         nat.relays.iter_mut().take(RELAYS).for_each(|relay| relay.wanted = cx.now);
-        let is_lost = nat.relays.is_empty() && nat.look.is_some_and(|(round, _)| round >= DATAGRAM_ROUNDS);
+        let is_lost = nat.relays.is_empty() && nat.discovery.is_some_and(|(round, _)| round >= DATAGRAM_ROUNDS);
         let lacks_datagrams = nat.is_stream_only || nat.is_hidden && is_lost;
         cx.table.paths.connectivity.observe(if lacks_datagrams {
             Observation::DatagramsFail
@@ -244,27 +248,27 @@ impl<P: Peer> Relay<P> {
             self.publish(cx, membership);
         }
         let nat = &self.nat;
-        earliest([nat.look.map(|(_, at)| at), nat.publish_at, nat.relays.iter().map(|relay| relay.due).min()])
+        earliest([nat.discovery.map(|(_, at)| at), nat.publish_at, nat.relays.iter().map(|relay| relay.due).min()])
     }
 
     fn drop_relays(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>) {
-        let Nat { relays, former, look, publish_at, .. } = &mut self.nat;
+        let Nat { relays, former, discovery, publish_at, .. } = &mut self.nat;
         relays.retain(|relay| {
             let is_there = cx.table.live_row(relay.row).is_some_and(|row| row.member == relay.member);
-            if is_there && (relay.misses < LOST || relay.due > cx.now) {
-                return relay.misses > 0 || cx.now.since(relay.wanted) < GRACE.max(KEEP * 2);
+            if is_there && (relay.misses < LOST_MISSES || relay.due > cx.now) {
+                return relay.misses > 0 || cx.now.since(relay.wanted) < GRACE.max(KEEPALIVE * 2);
             }
-            put_first(former, (relay.member.id, relay.addr.clone()), 2 * RELAYS);
+            move_to_front(former, (relay.member.id, relay.addr.clone()), 2 * RELAYS);
             // The relay may have restarted or declared this node down. From behind NAT, only a join recovers from both.
             membership.retry_join(cx, &relay.addr);
-            (*look, *publish_at) = (Some((WITNESS_ROUNDS, cx.now)), Some(cx.now + PUBLISH_DELAY));
+            (*discovery, *publish_at) = (Some((TRIGGER_ONLY_ROUNDS, cx.now)), Some(cx.now + PUBLISH_DELAY));
             false
         });
     }
 
-    fn keep_open(&mut self, cx: &mut Cx<'_, P>, at: usize) {
-        let ways = self.known(cx.table, self.nat.relays[at].row);
-        let has_stream = ways.is_some_and(|ways| ways.route.leased(cx.now, Lane::Stream).is_some());
+    fn send_keepalive(&mut self, cx: &mut Cx<'_, P>, at: usize) {
+        let routes = self.routes_of(cx.table, self.nat.relays[at].row);
+        let has_stream = routes.is_some_and(|routes| routes.route.leased(cx.now, Lane::Stream).is_some());
         let relay = &mut self.nat.relays[at];
         if core::mem::replace(&mut relay.has_stream, has_stream) != has_stream {
             self.nat.publish_at.get_or_insert(cx.now + PUBLISH_DELAY);
@@ -279,7 +283,7 @@ impl<P: Peer> Relay<P> {
         let has_frames = cx.config.transport.stream.is_some() && cx.table.may_take_frames(row, cx.now);
         let keeps_stream = has_frames && is_first_try && relay.stream_due <= cx.now;
         if keeps_stream {
-            relay.stream_due = cx.now + KEEP_STREAM;
+            relay.stream_due = cx.now + STREAM_KEEPALIVE;
         }
         let (mut addr, lane) = self.leg(cx.table, cx.now, row, Lane::Datagram);
         if self.nat.is_stream_only {
@@ -287,23 +291,23 @@ impl<P: Peer> Relay<P> {
                 // A relay behind NAT accepts no connections at its advertised address.
                 addr = self.nat.relays[at].addr.clone();
             }
-            self.test(cx, row, Way::At(addr.clone(), Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
+            self.probe(cx, row, Way::At(addr.clone(), Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
         } else if keeps_stream && lane == Lane::Datagram {
-            self.test(cx, row, Way::At(addr.clone(), Lane::Stream), 0);
+            self.probe(cx, row, Way::At(addr.clone(), Lane::Stream), 0);
         }
         if !self.nat.is_stream_only || at == 0 && is_first_try {
-            self.test(cx, row, Way::At(addr, Lane::Datagram), flag::KEEP);
+            self.probe(cx, row, Way::At(addr, Lane::Datagram), flag::KEEP);
         }
     }
 
     /// Handles an echo from one of this node's relays or from a candidate.
-    pub(super) fn relay_answered(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>, path: &Path<P>) {
+    pub(super) fn handle_relay_echo(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>, path: &Path<P>) {
         let Arrival { row, from, lane, .. } = *arrival;
-        let (now, asked) = (cx.now, self.ways(cx, row).asked);
+        let (now, asked) = (cx.now, self.routes_mut(cx, row).asked);
         let member = cx.table.row(row).member;
         let is_hidden = self.is_hidden(cx.table, row) && cx.table.signals.contact_address(member.id).is_none();
         let nat = &mut self.nat;
-        if nat.look.is_none() || lane == Lane::Stream && !nat.is_stream_only && !nat.relays.is_empty() {
+        if nat.discovery.is_none() || lane == Lane::Stream && !nat.is_stream_only && !nat.relays.is_empty() {
             return;
         }
         let was_stream_only = core::mem::replace(&mut nat.is_stream_only, lane == Lane::Stream);
@@ -311,11 +315,11 @@ impl<P: Peer> Relay<P> {
             // Members behind the same NAT also observe the advertised address, so trust this only from the relevant
             // members.
             let is_former = nat.former.iter().any(|(id, _)| *id == member.id);
-            let counts = nat.has(row) || nat.witness == Some(row) || is_former;
+            let counts = nat.has(row) || nat.trigger == Some(row) || is_former;
             nat.relays.retain(|relay| relay.row != row && !was_stream_only);
-            nat.is_at_home = !nat.is_hidden;
+            nat.is_seen_at_own_address = !nat.is_hidden;
             if nat.relays.is_empty() && (counts || was_stream_only) {
-                self.stop_looking(now);
+                self.stop_discovery(now);
             }
             return;
         }
@@ -325,45 +329,46 @@ impl<P: Peer> Relay<P> {
             if relay.misses == 1 {
                 relay.rtt = relay.rtt.min(now.since(relay.asked));
             }
-            if lane == Lane::Datagram && relay.sees != path.addr {
+            if lane == Lane::Datagram && relay.observed_addr != path.addr {
                 relay.stream_due = now;
                 relay.reaches_own_address = false;
             }
-            (relay.sees, relay.serves, relay.misses, relay.due) = (path.addr.clone(), serves, 0, now + KEEP);
+            (relay.observed_addr, relay.serves, relay.misses, relay.due) =
+                (path.addr.clone(), serves, 0, now + KEEPALIVE);
             relay.is_hidden = is_hidden;
         } else {
-            let kept = Kept {
+            let candidate = OwnRelay {
                 row,
                 member,
                 addr: from.clone(),
-                sees: path.addr.clone(),
+                observed_addr: path.addr.clone(),
                 rtt,
                 serves,
-                is_contact: nat.witness == Some(row),
+                is_contact: nat.trigger == Some(row),
                 is_hidden,
                 has_stream: lane == Lane::Stream,
                 reaches_own_address: false,
                 misses: 0,
                 asked,
-                due: if lane == Lane::Datagram { now } else { now + KEEP },
+                due: if lane == Lane::Datagram { now } else { now + KEEPALIVE },
                 stream_due: now,
                 wanted: now,
             };
-            if !nat.wants(&kept) {
+            if !nat.wants(&candidate) {
                 return;
             }
-            nat.relays.push(kept);
-            nat.is_at_home = false;
+            nat.relays.push(candidate);
+            nat.is_seen_at_own_address = false;
             if !core::mem::replace(&mut nat.is_hidden, true) {
-                nat.look = Some((0, now + cx.config.membership.gossip_interval));
+                nat.discovery = Some((0, now + cx.config.membership.gossip_interval));
             }
         }
-        sort_by_key(&mut nat.relays, Kept::rank);
+        sort_by_key(&mut nat.relays, OwnRelay::rank);
         nat.publish_at.get_or_insert(now + PUBLISH_DELAY);
         if lane == Lane::Stream && !was_stream_only {
-            self.routes.values_mut().for_each(|ways| (ways.route.is_direct, ways.route.bound[0]) = (false, None));
+            self.routes.values_mut().for_each(|routes| (routes.route.is_direct, routes.route.bound[0]) = (false, None));
         }
-        self.knows_hidden = true;
+        self.has_seen_nat = true;
         cx.table.paths.connectivity.observe(Observation::RelayNeeded);
         self.wake(now);
     }
@@ -377,7 +382,7 @@ impl<P: Peer> Relay<P> {
         }
         // Different private networks reuse the same addresses, but the protocols require unique ones. On a conflict,
         // advertise the external address.
-        let mut seen = nat.relays.iter().map(|relay| &relay.sees);
+        let mut seen = nat.relays.iter().map(|relay| &relay.observed_addr);
         if let Some(free) = seen.find(|addr| cx.table.shares_own_address() && cx.table.find_addr(addr).is_none()) {
             nat.moved_from.get_or_insert_with(|| cx.table.row(ME).addr.clone());
             membership.set_address(cx, free.clone());
@@ -386,7 +391,7 @@ impl<P: Peer> Relay<P> {
         let best = nat.best().filter(|row| cx.table.live_row(*row).is_some());
         let names: Vec<u32> = best.map(|row| cx.table.row(row).short()).collect();
         // If each relay observes a different address (symmetric NAT), none of them works for a third member.
-        let agree = |addr: &&P| !nat.is_stream_only && nat.relays.iter().all(|relay| relay.sees == **addr);
+        let agree = |addr: &&P| !nat.is_stream_only && nat.relays.iter().all(|relay| relay.observed_addr == **addr);
         let observed = nat.observed().filter(agree);
         let is_same = |old: Advert<'_>| {
             let has_names = old.relays().count() == names.len() && old.relays().all(|name| names.contains(&name));

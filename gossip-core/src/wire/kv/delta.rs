@@ -34,7 +34,7 @@ impl<'a> Delta<'a> {
             return Err(DecodeError::OutOfRange);
         }
         let delta = Self { more, writer, after, through, entries: *reader };
-        if !reader.is_checked() {
+        if !reader.is_validated() {
             let mut previous = Previous::new(after);
             while !reader.is_empty() {
                 previous.read(writer, reader)?;
@@ -95,7 +95,7 @@ pub struct Previous {
     value: usize,
 }
 
-const FAR: u8 = 16;
+const SKIPS_WRITES: u8 = 16;
 const KEY: u8 = 32;
 const STAMP: u8 = 64;
 const VALUE: u8 = 128;
@@ -112,10 +112,10 @@ impl Previous {
     /// # Errors
     /// Returns [`NoSpace`] if the entry does not fit.
     pub fn write(&mut self, entry: &Entry<'_>, w: &mut Writer<'_>) -> Result<(), NoSpace> {
-        let far = entry.counter.saturating_sub(self.counter).checked_sub(2);
+        let skipped = entry.counter.saturating_sub(self.counter).checked_sub(2);
         let (mut next, key) = (Self { counter: entry.counter, ..*self }, entry.key.len());
         let mut flags = u8::from(entry.own) | u8::from(entry.expires.is_some()) << 1 | entry.state.flags();
-        flags |= if far.is_some() { FAR } else { 0 } | if key == self.key { 0 } else { KEY };
+        flags |= if skipped.is_some() { SKIPS_WRITES } else { 0 } | if key == self.key { 0 } else { KEY };
         next.key = key;
         if let State::Value { stamp, value } = entry.state {
             flags |= if stamp == self.stamp.wrapping_add(1) { 0 } else { STAMP };
@@ -123,7 +123,7 @@ impl Previous {
             (next.stamp, next.value) = (stamp, value.len());
         }
         w.u8(flags)?;
-        for number in far.into_iter().chain(entry.expires).chain((flags & KEY != 0).then_some(key as u64)) {
+        for number in skipped.into_iter().chain(entry.expires).chain((flags & KEY != 0).then_some(key as u64)) {
             w.varint(number)?;
         }
         w.bytes(entry.key)?;
@@ -150,12 +150,16 @@ impl Previous {
 
     fn read<'a>(&mut self, writer: Identity, reader: &mut Reader<'a>) -> Result<Entry<'a>, DecodeError> {
         let flags = reader.u8()?;
-        let far = if flags & FAR == 0 { 0 } else { reader.varint()?.checked_add(1).ok_or(DecodeError::OutOfRange)? };
-        let counter = self.counter.checked_add(1).and_then(|counter| counter.checked_add(far));
+        let skipped = if flags & SKIPS_WRITES == 0 {
+            0
+        } else {
+            reader.varint()?.checked_add(1).ok_or(DecodeError::OutOfRange)?
+        };
+        let counter = self.counter.checked_add(1).and_then(|counter| counter.checked_add(skipped));
         self.counter = counter.ok_or(DecodeError::OutOfRange)?;
         let expires = if flags & 2 == 0 { None } else { Some(reader.varint()?) };
         if flags & KEY != 0 {
-            self.key = other_than(self.key, reader)?;
+            self.key = read_changed_len(self.key, reader)?;
         }
         if self.key > MAX_KEY {
             return Err(DecodeError::OutOfRange);
@@ -187,14 +191,14 @@ impl Previous {
             }
         }
         if flags & VALUE != 0 {
-            self.value = other_than(self.value, reader)?;
+            self.value = read_changed_len(self.value, reader)?;
         }
         Ok(State::Value { stamp: self.stamp, value: reader.bytes(self.value)? })
     }
 }
 
 /// Reads a length, which must differ from the previous one.
-fn other_than(previous: usize, reader: &mut Reader<'_>) -> Result<usize, DecodeError> {
+fn read_changed_len(previous: usize, reader: &mut Reader<'_>) -> Result<usize, DecodeError> {
     let len = reader.varint_usize()?;
     if len == previous { Err(DecodeError::NonCanonical) } else { Ok(len) }
 }

@@ -9,7 +9,7 @@ pub(in crate::membership) struct Minority {
     /// When this node was last in a minority. All verdicts up to that time are tentative.
     pub(super) last_at: Option<Instant>,
     /// When a member last responded after a long outage, which may mean that a partition healed.
-    pub(super) returned_at: Instant,
+    pub(super) recovered_at: Instant,
     /// The ping number of a recheck is this random number plus the member's row.
     pub(super) first_number: Option<u32>,
     pub(super) majority_since: Option<Instant>,
@@ -19,12 +19,12 @@ pub(in crate::membership) struct Minority {
 }
 
 impl Minority {
-    pub(in crate::membership) fn returned_at(&self) -> Instant {
-        self.returned_at
+    pub(in crate::membership) fn recovered_at(&self) -> Instant {
+        self.recovered_at
     }
 
-    pub(in crate::membership) fn note_return(&mut self, now: Instant) {
-        self.returned_at = now;
+    pub(in crate::membership) fn record_recovery(&mut self, now: Instant) {
+        self.recovered_at = now;
     }
 }
 

@@ -31,7 +31,7 @@ impl<P: Peer> Membership<P> {
         }
 
         let is_due =
-            |index: &MemberIndex| cx.table.notes(*index).verdict().is_none_or(|it| it.at + WRITE_OFF_TIME <= cx.now);
+            |index: &MemberIndex| cx.table.state(*index).verdict().is_none_or(|it| it.at + WRITE_OFF_TIME <= cx.now);
         let down =
             cx.table.down().iter().map(|at| MemberIndex(*at)).filter(is_due).map(|index| cx.table.row(index).member.id);
         let former = self.former.iter().filter(|former| former.status == Some(Status::Down));
@@ -47,7 +47,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Records a member that is about to be added to the table, if it is new and this node has no majority.
-    pub(in crate::membership) fn note_newcomer(&mut self, cx: &Cx<'_, P>, id: NodeId) {
+    pub(in crate::membership) fn record_newcomer(&mut self, cx: &Cx<'_, P>, id: NodeId) {
         if self.former.get(id).is_none() && !self.has_majority(cx.table) {
             self.minority.newcomers.insert(id);
         }

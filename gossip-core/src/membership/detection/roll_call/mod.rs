@@ -25,8 +25,8 @@ const PROBES_PER_STEP: u32 = 4;
 const ENOUGH_ANSWERS: u8 = 16;
 /// After an unresponsive member recovers, the threshold for a long outage is this many suspicion timeouts, for this
 /// many probe intervals.
-const PATIENCES_AFTER_RETURN: u32 = 3;
-const INTERVALS_AFTER_RETURN: u32 = 64;
+const TIMEOUTS_AFTER_RECOVERY: u32 = 3;
+const INTERVALS_AFTER_RECOVERY: u32 = 64;
 
 impl<P: Peer> Membership<P> {
     /// Starts a roll call if many members have become unresponsive since the last one. Called once per probe interval.
@@ -54,9 +54,9 @@ impl<P: Peer> Membership<P> {
     /// trigger the next.
     fn long_silence(&self, cx: &Cx<'_, P>) -> Duration {
         let config = &cx.config.membership;
-        let lately = cx.now.saturating_sub(config.probe_interval * INTERVALS_AFTER_RETURN);
-        let may_return = self.minority.returned_at() > lately && !self.is_deaf(cx);
-        config.suspicion.patience * if may_return { PATIENCES_AFTER_RETURN } else { 1 }
+        let recently = cx.now.saturating_sub(config.probe_interval * INTERVALS_AFTER_RECOVERY);
+        let may_return = self.minority.recovered_at() > recently && !self.is_isolated(cx);
+        config.suspicion.patience * if may_return { TIMEOUTS_AFTER_RECOVERY } else { 1 }
     }
 
     /// Probes the next members of a roll call, if a step is due.
@@ -67,7 +67,7 @@ impl<P: Peer> Membership<P> {
         let step = cx.config.membership.probe_interval / STEPS_PER_INTERVAL;
         self.roll_call.next_step_at = Some(cx.now + step);
 
-        let mut probes_left = PROBES_PER_STEP * timing::periods_per_turn(cx, step, STEPS_PER_INTERVAL);
+        let mut probes_left = PROBES_PER_STEP * timing::periods_per_iteration(cx, step, STEPS_PER_INTERVAL);
         // Reserve half of the check slots for scheduled probes and for verifying claims.
         while probes_left > 0 && self.checks.iter().len() < MAX_CHECKS / 2 {
             let call = &mut self.roll_call;

@@ -33,7 +33,7 @@ pub(super) fn ack_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Durati
 
 /// How long to wait for the ack of a member that others have declared down.
 pub(super) fn verification_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-    with_own_delay(cx, index, cx.table.timeout_for_accused(index))
+    with_own_delay(cx, index, cx.table.timeout_for_reported(index))
 }
 
 fn with_own_delay<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex, timeout: Duration) -> Duration {
@@ -54,30 +54,30 @@ pub(super) fn promise_grace<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Dura
 
 /// Returns how long a member may be unresponsive before its observers declare it down.
 pub(super) fn suspicion_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-    let for_peer = cx.table.notes(index).refutations().suspicion_timeout(cx.now, &cx.config.membership.suspicion);
+    let for_peer = cx.table.state(index).refutations().suspicion_timeout(cx.now, &cx.config.membership.suspicion);
     cx.table.loss.stretch(for_peer.max(cx.uplink.least_patience(cx.now))) + excess_ack_timeout(cx, index)
 }
 
 /// Returns the extra time that a node without confirmations waits for each member that could have confirmed. It is
 /// capped, because a long `suspicion.patience` is meant to tolerate pauses of the suspect and should not be multiplied.
-pub(super) fn witness_timeout<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+pub(super) fn confirmer_timeout<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let config = &cx.config.membership;
     (config.suspicion.patience * 2).min(config.probe_interval * 5)
 }
 
 /// Returns the time within which a connected node can expect a packet from some member.
-pub(super) fn hearing_interval<P: Peer>(cx: &Cx<'_, P>) -> Duration {
-    cx.config.membership.suspicion.patience + turn_interval(cx)
+pub(super) fn expected_receive_interval<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+    cx.config.membership.suspicion.patience + loop_interval(cx)
 }
 
 /// Returns the interval between iterations of a slow event loop, or zero if the driver meets its deadlines.
-pub(super) fn turn_interval<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+pub(super) fn loop_interval<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     cx.table.paths.own_delay.turns.pace()
 }
 
 /// Returns how many periods' worth of work one event loop iteration must do, between 1 and `most`.
-pub(super) fn periods_per_turn<P: Peer>(cx: &Cx<'_, P>, period: Duration, most: u32) -> u32 {
-    (1..most).find(|count| period * (count + 1) > turn_interval(cx)).unwrap_or(most)
+pub(super) fn periods_per_iteration<P: Peer>(cx: &Cx<'_, P>, period: Duration, most: u32) -> u32 {
+    (1..most).find(|count| period * (count + 1) > loop_interval(cx)).unwrap_or(most)
 }
 
 /// Whether the packets now being read may have been buffered during a stall of this process.
@@ -110,12 +110,12 @@ pub(super) fn skips_direct_pings<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) ->
 /// and not this node's.
 pub(super) fn measure_peer_delay<P: Peer>(cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) {
     let is_late = rtt > cx.config.membership.probe_timeout.max(cx.table.response_timeout(index));
-    cx.table.notes_mut(index).trouble_mut().ack_delay =
+    cx.table.state_mut(index).health_mut().ack_delay =
         if is_late { AckDelay::new(cx.now, rtt) } else { AckDelay::default() };
 }
 
 /// Updates the peer's delay with the round-trip time of any other ack. Returns true if the peer is still slow, in which
 /// case the sample does not reflect the path.
 pub(super) fn renew_peer_delay<P: Peer>(cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) -> bool {
-    cx.table.notes_mut(index).trouble_mut_if().is_some_and(|trouble| trouble.ack_delay.renew(cx.now, rtt))
+    cx.table.state_mut(index).existing_health_mut().is_some_and(|health| health.ack_delay.renew(cx.now, rtt))
 }

@@ -67,7 +67,7 @@ impl Refutations {
     }
 
     /// Returns true once each time that the member starts flapping.
-    pub(in crate::membership) fn take_news(&mut self) -> bool {
+    pub(in crate::membership) fn take_flapping_report(&mut self) -> bool {
         core::mem::take(&mut self.is_flapping_unreported)
     }
 
@@ -136,12 +136,12 @@ mod tests {
         let mut refutations = Refutations::default();
         let told: [bool; 5] = core::array::from_fn(|now| {
             refutations.record(at(5000 + 5 * now as u64));
-            refutations.take_news()
+            refutations.take_flapping_report()
         });
         assert_eq!(told, [false, false, true, false, false]);
         assert!(refutations.is_flapping(at(5619)) && !refutations.is_flapping(at(5620)));
         refutations.record(at(5700));
-        assert!(refutations.take_news(), "it flaps anew");
+        assert!(refutations.take_flapping_report(), "it flaps anew");
     }
 
     #[test]
@@ -149,6 +149,6 @@ mod tests {
         let mut refutations = Refutations::default();
         [5000, 5005, 5010].into_iter().for_each(|now| refutations.record(at(now)));
         assert!(!refutations.is_reported_as_flapping(at(5011)));
-        assert!(refutations.take_news() && refutations.is_reported_as_flapping(at(5011)));
+        assert!(refutations.take_flapping_report() && refutations.is_reported_as_flapping(at(5011)));
     }
 }

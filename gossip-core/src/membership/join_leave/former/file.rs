@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use gossip_collections::sort_by_key;
 
-use super::list::{FormerMember, FormerMembers, QUESTIONS};
+use super::list::{FormerMember, FormerMembers, MAX_REQUESTS};
 use crate::identity::{Identity, NodeId};
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::membership::{Membership, Status};
@@ -71,14 +71,14 @@ impl<P: Peer> Membership<P> {
             self.minority.written_off.insert(former.member.id);
         }
         let config = &cx.config.membership;
-        self.address_book.note_names_known();
+        self.address_book.record_ids_known();
         self.former = FormerMembers {
             down: members.len(),
             left: 0,
             members,
-            shown_at: Some(cx.now + config.join_timeout),
-            forgotten_at: cx.now + config.forget_after,
-            questions_left: QUESTIONS,
+            visible_at: Some(cx.now + config.join_timeout),
+            expires_at: cx.now + config.forget_after,
+            requests_left: MAX_REQUESTS,
         };
     }
 }
@@ -86,12 +86,12 @@ impl<P: Peer> Membership<P> {
 impl<P: Peer> FormerMember<P> {
     fn of_row(cx: &Cx<'_, P>, index: MemberIndex) -> Self {
         let row = cx.table.row(index);
-        let notes = cx.table.notes(index);
+        let state = cx.table.state(index);
         Self {
             member: row.member,
             addr: row.addr.clone(),
-            metadata: notes.profile().map(|profile| profile.metadata.clone()).unwrap_or_default(),
-            missing_since: notes.verdict().map_or(0, |verdict| unix_minutes(cx, verdict.at)),
+            metadata: state.profile().map(|profile| profile.metadata.clone()).unwrap_or_default(),
+            missing_since: state.verdict().map_or(0, |verdict| unix_minutes(cx, verdict.at)),
             status: None,
         }
     }

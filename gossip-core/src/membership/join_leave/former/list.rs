@@ -9,7 +9,7 @@ use crate::peer::Peer;
 use crate::time::Instant;
 
 /// Number of times that this node requests the missing members' records from its peers.
-pub(super) const QUESTIONS: u8 = 6;
+pub(super) const MAX_REQUESTS: u8 = 6;
 
 /// A member known from before this node's restart.
 #[derive(Debug)]
@@ -32,14 +32,14 @@ pub(crate) struct FormerMembers<P> {
     pub(super) down: usize,
     pub(super) left: usize,
     /// When the members become visible to the application, or `None` if they already are.
-    pub(super) shown_at: Option<Instant>,
-    pub(super) forgotten_at: Instant,
-    pub(super) questions_left: u8,
+    pub(super) visible_at: Option<Instant>,
+    pub(super) expires_at: Instant,
+    pub(super) requests_left: u8,
 }
 
 impl<P: Peer> FormerMembers<P> {
     pub(in crate::membership) fn new() -> Self {
-        Self { members: Vec::new(), down: 0, left: 0, shown_at: None, forgotten_at: Instant::ZERO, questions_left: 0 }
+        Self { members: Vec::new(), down: 0, left: 0, visible_at: None, expires_at: Instant::ZERO, requests_left: 0 }
     }
 
     /// Returns the number of members that have not been seen since the restart, and are not known to have left.
@@ -78,7 +78,7 @@ impl<P: Peer> FormerMembers<P> {
         self.set_status(at, None);
         if status.is_live() {
             self.members.remove(at);
-            self.questions_left = QUESTIONS;
+            self.requests_left = MAX_REQUESTS;
         }
         was_missing
     }

@@ -21,7 +21,7 @@ use crate::wire::{Item as _, Writer, tag};
 impl<P: Peer> Membership<P> {
     /// Returns the former members once their grace period for reappearing has passed.
     pub(crate) fn shown_former_members(&self) -> Option<&FormerMembers<P>> {
-        self.former.shown_at.is_none().then_some(&self.former)
+        self.former.visible_at.is_none().then_some(&self.former)
     }
 
     /// Whether a member from before the restart is known to be down or to have left.
@@ -35,17 +35,17 @@ impl<P: Peer> Membership<P> {
         if self.former.members.is_empty() {
             return;
         }
-        if cx.now >= self.former.forgotten_at {
+        if cx.now >= self.former.expires_at {
             for former in self.former.iter().filter(|former| former.status.is_some()) {
                 self.minority.written_off.remove(former.member.id);
             }
             self.former = FormerMembers::new();
             return cx.table.touch();
         }
-        if self.former.shown_at.is_none_or(|at| cx.now + cx.config.membership.join_timeout / 2 >= at) {
-            self.ask_about_former_members(cx);
+        if self.former.visible_at.is_none_or(|at| cx.now + cx.config.membership.join_timeout / 2 >= at) {
+            self.request_former_records(cx);
         }
-        if self.former.shown_at.take_if(|at| *at <= cx.now).is_some() {
+        if self.former.visible_at.take_if(|at| *at <= cx.now).is_some() {
             for former in self.former.iter().filter(|former| former.status == Some(Status::Down)) {
                 report(cx, former, MemberChange::Down);
             }
@@ -54,19 +54,19 @@ impl<P: Peer> Membership<P> {
 
     /// Requests the missing members' records from a peer. They may have left while this node was offline, and
     /// anti-entropy covers only live members.
-    pub(in crate::membership) fn ask_about_former_members(&mut self, cx: &mut Cx<'_, P>) {
-        if self.former.down == 0 || self.former.questions_left == 0 {
+    pub(in crate::membership) fn request_former_records(&mut self, cx: &mut Cx<'_, P>) {
+        if self.former.down == 0 || self.former.requests_left == 0 {
             return;
         }
         let Some(peer) = cx.table.sample(cx.rng, 1, |_| true).first().copied() else { return };
-        self.former.questions_left -= 1;
+        self.former.requests_left -= 1;
         let missing = self.former.iter().filter(|former| former.status == Some(Status::Down));
         let names = missing.map(|former| cx.table.key.short(former.member)).collect();
         self.intents.push(cx.stats, Target::member(cx.table, peer), Intent::RecordRequest(names));
     }
 
     /// Responds to a record request with the former members that have left. `is_requested` tests a short name.
-    pub(in crate::membership) fn tell_former_left(
+    pub(in crate::membership) fn send_former_left(
         &mut self,
         cx: &mut Cx<'_, P>,
         to: &Source<'_, P>,
@@ -87,7 +87,7 @@ impl<P: Peer> Membership<P> {
 
     /// Accepts a live member's report that a former member has left. No signature is required, because all members
     /// may have discarded it.
-    pub(in crate::membership) fn hear_of_former(
+    pub(in crate::membership) fn handle_former_update(
         &mut self,
         cx: &mut Cx<'_, P>,
         from: &Source<'_, P>,
