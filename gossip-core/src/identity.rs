@@ -115,13 +115,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_prints_and_parses_as_32_hex_digits() {
+    fn id_round_trips_through_hex() {
         let id = NodeId::from_name("a");
         assert_eq!(id.to_string().parse(), Ok(id));
     }
 
     #[test]
-    fn a_sign_or_a_short_string_is_no_id() {
+    fn signed_or_short_string_is_rejected() {
         assert_eq!("+1".parse::<NodeId>(), Err(InvalidNodeId));
         assert_eq!("+0000000000000000000000000000001".parse::<NodeId>(), Err(InvalidNodeId));
     }

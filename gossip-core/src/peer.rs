@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mapped_address_is_written_as_ipv4_and_refused_in_its_long_form() {
+    fn ipv4_mapped_address_is_valid_only_in_ipv4_encoding() {
         let mapped: SocketAddr = "[::ffff:192.0.2.1]:7946".parse().unwrap();
         let mut buf = [0; 18];
         assert_eq!(mapped.encode(&mut buf), 6);

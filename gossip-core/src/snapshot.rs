@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_snapshot_with_hints_has_the_newer_version() {
+    fn newer_version_is_used_only_with_hints() {
         for (snapshot, hints) in [(with_member(2, b""), ""), (with_member(4, b"\0\x04here"), "here")] {
             let mut node = node("a", 1);
             node.restore(Instant::ZERO, &snapshot).unwrap();
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pieces_are_the_snapshot() {
+    fn chunked_encoding_matches_to_vec() {
         for len in [1, 100, 1000, 1 << 20] {
             let mut node = filled();
             assert_eq!(read(&mut node, len, |_| ()), node.snapshot().to_vec());
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_there_at_the_first_piece_outlives_changes_in_between() {
+    fn chunked_snapshot_tolerates_concurrent_writes() {
         let mut node = filled();
         let mut number = 0_u8;
         let snapshot = read(&mut node, 300, |node| {

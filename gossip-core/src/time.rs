@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_with_a_later_start_keeps_its_timers() {
+    fn to_std_accounts_for_the_start_offset() {
         let (start, second) = (Instant::from_micros(7_000_000), Duration::from_secs(1));
         let clock = Clock::starting_at(start);
         assert!(clock.now() >= start);

@@ -113,7 +113,7 @@ mod tests {
     use crate::random::Rng;
 
     #[test]
-    fn the_window_is_the_set_of_all_that_was_inserted_and_is_not_too_old() {
+    fn window_matches_a_reference_set() {
         for seed in 0..50 {
             let mut rng = Rng::new([seed; 32]);
             let (mut window, mut model, mut top) = (Window::new(WINDOW), BTreeSet::new(), 0_u64);
@@ -135,7 +135,7 @@ mod tests {
     use std::vec::Vec;
 
     #[test]
-    fn a_jump_gives_up_what_falls_out_of_the_window() {
+    fn sliding_abandons_gaps_outside_the_window() {
         let mut window = Window::new(WINDOW);
         window.insert(2);
         assert_eq!(window.insert(WINDOW + 3), 2, "1 and 3 were never received");
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_up_counts_as_seen_and_nothing_else_does() {
+    fn give_up_marks_only_its_range_as_seen() {
         let mut window = Window::new(WINDOW);
         [2, 3, 7, 9].into_iter().for_each(|number| _ = window.insert(number));
         assert_eq!(window.give_up(6), 4, "1, 4, 5 and 6");
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_that_has_seen_all_numbers_there_are_misses_none() {
+    fn exhausted_window_reports_nothing_missing() {
         let mut window = Window::new(WINDOW);
         (u64::MAX - WINDOW + 1..=u64::MAX).for_each(|number| _ = window.insert(number));
         assert!(window.contains(u64::MAX) && window.contains(1));
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_number_does_not_overflow() {
+    fn inserting_u64_max_does_not_overflow() {
         let mut window = Window::new(WINDOW);
         window.insert(u64::MAX);
         assert!(window.contains(u64::MAX));

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clocks_may_drift_by_nothing_or_up_to_a_day() {
+    fn max_clock_drift_ranges_from_zero_to_one_day() {
         let drift = |max_clock_drift| KvConfig { max_clock_drift, ..KvConfig::default() }.validate();
         assert_eq!([Duration::ZERO, Duration::from_secs(86_400)].map(drift), [Ok(()), Ok(())]);
         let error = drift(Duration::from_millis(86_400_001)).unwrap_err();

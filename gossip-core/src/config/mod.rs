@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_names_the_field() {
+    fn validation_error_names_the_field() {
         let mut config = Config::lan();
         config.transport.datagram_mtu = 100;
         assert_eq!(config.validate().unwrap_err().field, "transport.datagram_mtu");

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_and_a_unit_is_a_duration() {
+    fn parses_an_integer_with_a_unit() {
         for (text, micros) in
             [("7us", 7), ("400ms", 400_000), ("120s", 120_000_000), ("10m", 600_000_000), ("1 h", 3_600_000_000)]
         {
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_none() {
+    fn rejects_malformed_and_overflowing_durations() {
         for text in ["", "5", "s", "-1s", "1.5s", "5 parsecs", "99999999999999999999s", "18446744073709551615h"] {
             assert_eq!(parse_duration(text), None, "{text}");
         }

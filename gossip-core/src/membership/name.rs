@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_bytes_follow_a_name() {
+    fn name_can_be_followed_by_arbitrary_bytes() {
         let metadata = join(&object("web-1").unwrap(), b"\0\"\xff");
         assert_eq!(metadata, b"{\"v\":1,\"n\":\"web-1\"}\0\0\"\xff");
         assert_eq!(read(&metadata), Some("web-1"));

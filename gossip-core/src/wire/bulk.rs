@@ -315,7 +315,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_are_the_parts_they_were_made_of() {
+    fn part_numbers_are_run_length_encoded() {
         let ascending = [0, 1, 2, 7, 9, 10, 500_000];
         let mut bytes = Vec::new();
         for run in runs(ascending.into_iter()) {
@@ -328,14 +328,14 @@ mod tests {
     }
 
     #[test]
-    fn runs_end_where_no_body_goes_on() {
+    fn ranges_stop_at_the_maximum_part_number() {
         let body = [0, 3, 0xff, 0xff, 0xff, 0xff, 0x0f, 0xff, 0xff, 0xff, 0xff, 0x0f];
         let runs = List::read(&mut Reader::plain(&body)).unwrap();
         assert_eq!(ranges(runs).flatten().collect::<Vec<_>>(), [0, 1, 2, 3]);
     }
 
     #[test]
-    fn a_manifest_of_nothing_or_of_too_many_parts_is_refused() {
+    fn manifest_rejects_invalid_lengths() {
         let manifest = |len: &[u8], part: &[u8]| Manifest::decode(&[len, part, &[0; 8]].concat());
         assert!(manifest(&[100], &[64]).is_ok());
         assert_eq!(manifest(&[0], &[64]), Err(DecodeError::OutOfRange));

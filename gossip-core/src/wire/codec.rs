@@ -263,14 +263,14 @@ mod tests {
     }
 
     #[test]
-    fn a_varint_is_read_only_in_its_shortest_form() {
+    fn varint_rejects_overlong_and_truncated_encodings() {
         assert_eq!(reader(&[0x80, 0x01]).varint(), Ok(128));
         assert_eq!(reader(&[0x80, 0x00]).varint(), Err(DecodeError::NonCanonical));
         assert_eq!(reader(&[0x80]).varint(), Err(DecodeError::Truncated));
     }
 
     #[test]
-    fn a_varint_holds_64_bits_and_no_more() {
+    fn varint_rejects_values_above_u64_max() {
         let mut max = [0xff; 10];
         max[9] = 0x01;
         assert_eq!(reader(&max).varint(), Ok(u64::MAX));
@@ -280,13 +280,13 @@ mod tests {
     }
 
     #[test]
-    fn a_blob_longer_than_the_packet_is_truncated() {
+    fn blob_rejects_truncated_and_oversized_input() {
         assert_eq!(reader(&[5, 1, 2]).blob(10), Err(DecodeError::Truncated));
         assert_eq!(reader(&[5, 1, 2]).blob(4), Err(DecodeError::OutOfRange));
     }
 
     #[test]
-    fn an_id_beyond_the_list_is_an_error() {
+    fn out_of_range_id_reference_is_rejected() {
         assert_eq!(reader(&[0]).id(), Ok(NodeId::from_name("a")));
         assert_eq!(reader(&[1]).id(), Err(DecodeError::IdReference));
     }

@@ -312,13 +312,13 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_asks_or_answers_one_thing() {
+    fn second_request_or_response_is_rejected() {
         assert_eq!(decoded(true, &[tag::WHO_ARE_YOU, 0]), Ok(()));
         assert_eq!(decoded(true, &[tag::WHO_ARE_YOU, 0, tag::PING_REPLY, 4, 0, 0, 0, 1]), Err(DecodeError::Repeated));
     }
 
     #[test]
-    fn any_bytes_of_a_plain_section_s_length_are_its_body() {
+    fn plain_sections_accept_any_body_of_the_right_length() {
         for (tag, len) in PLAIN {
             for fill in [0_u8, 0x7f, 0x80, 0xff] {
                 let bytes = vec![fill; len];
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_sections_ask_or_answer_one_thing_too() {
+    fn fast_path_rejects_repeated_responses_and_unused_ids() {
         let ping = [tag::ACK, 8, 0, 0, 0, 0, 0, 0, 0, 0];
         assert_eq!(decoded(true, &ping), Ok(()));
         assert_eq!(decoded(true, &[ping, ping].concat()), Err(DecodeError::Repeated));
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_stands_once_in_the_list_and_the_sender_s_not_at_all() {
+    fn id_list_rejects_duplicates_and_the_sender() {
         let asks_for = |listed: &[[u8; 16]]| {
             let mut bytes = vec![tag::PROFILE_REQUEST, listed.len() as u8];
             bytes.extend(1..=listed.len() as u8);

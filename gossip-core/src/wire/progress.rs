@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_section_is_read_to_its_end_or_refused() {
+    fn truncated_progress_is_rejected() {
         let body = [5, 0, 0, 0, 9, 0x80, 0x01, 3, 7];
         let progress = Progress::read(&body).unwrap();
         let report = Lagging { member: 9, at: 128, writes: 3, millis: 7 };

@@ -85,7 +85,7 @@ mod tests {
     use crate::wire::{ClusterKey, Packet};
 
     #[test]
-    fn each_record_gets_its_own_signatures_back() {
+    fn signatures_round_trip_in_record_order() {
         let signature = |by| Some(Signature { by: [by; 32], bytes: [by; 64] });
         let records = [
             Signatures { subject: signature(1), verdict: None, pass: None },

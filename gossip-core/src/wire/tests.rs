@@ -56,7 +56,7 @@ fn items(size: usize, count: u8) -> (usize, Vec<u8>) {
 }
 
 #[test]
-fn a_packet_takes_each_item_that_fits_and_no_trace_of_the_next_one() {
+fn writer_rolls_back_the_item_that_does_not_fit() {
     let whole: Vec<Vec<u8>> = (0..=10).map(|count| items(1200, count).1).collect();
     for size in HEADER..whole[10].len() {
         let (count, packet) = items(size, 10);
@@ -68,7 +68,7 @@ fn a_packet_takes_each_item_that_fits_and_no_trace_of_the_next_one() {
 }
 
 #[test]
-fn a_section_fits_into_the_bytes_that_it_takes() {
+fn section_fits_in_a_buffer_of_exactly_its_size() {
     for len in 0..300 {
         let size = HEADER + 1 + varint_len(len) + len;
         let mut fits = Ok(());
@@ -80,7 +80,7 @@ fn a_section_fits_into_the_bytes_that_it_takes() {
 }
 
 #[test]
-fn only_the_first_section_of_a_packet_may_exceed_the_usual_length() {
+fn only_the_first_section_may_exceed_the_soft_limit() {
     packet(1000, |w| {
         w.keep_below(100);
         let mut share = 0;
@@ -92,7 +92,7 @@ fn only_the_first_section_of_a_packet_may_exceed_the_usual_length() {
 }
 
 #[test]
-fn lists_and_ranges_may_reach_their_limits_and_not_exceed_them() {
+fn list_and_range_limits_are_inclusive() {
     let question = |count: u8| [&[0; 3][..], &vec![0; 4 * usize::from(count)]].concat();
     let answer = |len| [&[1, 0, 0][..], &vec![0; len]].concat();
     let topics = |count: u32| [vec![1], (0..count).flat_map(u32::to_be_bytes).collect()].concat();
@@ -113,7 +113,7 @@ fn lists_and_ranges_may_reach_their_limits_and_not_exceed_them() {
 }
 
 #[test]
-fn fields_come_back_as_they_were_written() {
+fn fields_round_trip() {
     let entry = Entry { writer: SENDER, counter: 1, own: true, expires: Some(1), key: b"k", state: State::Full(b"v") };
     assert_eq!(Entry::read(&mut Reader::plain(&bytes(|w| w.item(&entry)))).map(|entry| entry.state), Ok(entry.state));
     let order = Some(Order { previous: 1, after: &[7; 32] });
@@ -142,7 +142,7 @@ fn fields_come_back_as_they_were_written() {
 }
 
 #[test]
-fn an_average_has_numbers_up_to_their_limits_in_one_order() {
+fn average_rejects_unsorted_and_out_of_range_values() {
     let average = |hashes: &[u32], buckets: &[(i16, f64)], merges| {
         let top = vec![(2.0, SENDER.id)];
         let extremes = Extremes { lowest: 1.0, top, hashes: hashes.into(), since: 5, is_new: true };
@@ -159,7 +159,7 @@ fn an_average_has_numbers_up_to_their_limits_in_one_order() {
 }
 
 #[test]
-fn a_sender_is_read_from_packets_of_this_version_that_are_not_sealed() {
+fn peek_reads_only_unsealed_packets_of_this_version() {
     let mut full = packet(100, |_| ());
     assert_eq!(Sender::peek(&full), Some(Sender::Full(SENDER)));
     assert_eq!(Sender::peek(&full[..20]), None);
@@ -171,7 +171,7 @@ fn a_sender_is_read_from_packets_of_this_version_that_are_not_sealed() {
 }
 
 #[test]
-fn all_members_of_a_cluster_compare_maps_by_the_same_secret() {
+fn reconciliation_key_matches_the_reference_decoder() {
     // The expected value was computed with the reference decoder in `docs`.
     assert_eq!(u128::from_be_bytes(ClusterKey::new("demo").index()), 0x7321_eb5d_cf69_a08a_a2fe_fbaa_b2a6_6363);
 }

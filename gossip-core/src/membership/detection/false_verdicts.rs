@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn three_false_verdicts_are_frequent_for_a_while() {
+    fn three_false_verdicts_count_as_frequent_until_one_decays() {
         let mut verdicts = FalseVerdicts::default();
         (100..102).for_each(|now| verdicts.record(at(now)));
         assert!(!verdicts.are_frequent(at(102)));

@@ -85,7 +85,7 @@ mod tests {
     use crate::wire::membership::{Claim, Record};
 
     #[test]
-    fn observers_that_follow_the_changes_are_those_of_a_scan() {
+    fn incremental_ranking_matches_a_full_scan() {
         let mut rng = Rng::new([1; 32]);
         let identity = |at: u8| Identity::new(NodeId::from_bytes([at; 16]), 1);
         let mut table = Table::new(ClusterKey::new(""), &mut rng, identity(0), 0_u64, Duration::ZERO);

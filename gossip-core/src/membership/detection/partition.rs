@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_split_is_told_once_it_has_come_to_rest_and_again_when_it_has_healed() {
+    fn partition_is_reported_when_stable_and_when_healed() {
         let mut splits = alloc::vec![(40, 64), (36, 64)];
         splits.extend([(32, 64); 30]);
         splits.extend([(60, 64), (64, 64), (64, 64), (64, 64), (64, 64)]);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_split_that_changes_much_is_told_again_and_one_that_changes_a_little_is_not() {
+    fn only_large_changes_are_reported_again() {
         let mut splits = [(32, 64); 20];
         splits[4..12].fill((30, 64));
         splits[12..].fill((20, 64));
@@ -198,13 +198,13 @@ mod tests {
     }
 
     #[test]
-    fn members_that_come_and_go_do_not_put_off_the_report_for_ever() {
+    fn churn_does_not_delay_the_report_indefinitely() {
         let splits: alloc::vec::Vec<_> = (0..40).map(|at| (30 + at % 2, 64)).collect();
         assert_eq!(reported(&splits).len(), 1);
     }
 
     #[test]
-    fn a_crash_or_two_are_no_split_but_to_lose_all_others_is() {
+    fn partition_requires_a_quarter_of_the_members_or_all_peers() {
         let split = |(reachable, roster)| Split { reachable, roster }.starts_partition();
         assert_eq!([(1, 2), (2, 3), (2, 4), (3, 5), (7, 8), (6, 8)].map(split), [false; 6]);
         assert_eq!([(1, 3), (1, 4), (2, 5), (5, 8), (9, 12), (48, 64), (1, 64)].map(split), [true; 7]);

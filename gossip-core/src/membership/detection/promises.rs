@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_that_is_kept_is_replaced_by_the_next() {
+    fn new_promise_replaces_the_previous_deadline() {
         let member = Identity::new(NodeId::from_name("a"), 1);
         let mut promises = Promises::default();
         promises.insert(MemberIndex(1), member, at(4), Duration::from_secs(1));

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_more_patient_than_the_suspect_was_silent_does_not_count() {
+    fn confirmation_counts_only_if_recent_and_past_the_accusers_timeout() {
         let (table, me, mut accusations) = observed_by_me();
         accusations.accuse(at(9), &table, me, Duration::from_secs(5));
         let confirmed =
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_observer_is_heard_however_many_others_accuse() {
+    fn observer_displaces_other_accusers_from_a_full_list() {
         let (table, me, mut accusations) = observed_by_me();
         (1..=100).for_each(|other| accusations.accuse(at(9), &table, NodeId::from_bytes([other; 16]), Duration::ZERO));
         accusations.accuse(at(9), &table, me, Duration::ZERO);
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn spare_observers_are_asked_as_time_goes_on() {
+    fn each_round_adds_spare_observers() {
         let config = MembershipConfig::default().suspicion;
         let mut accusations = Accusations { ranked: (1..=10).map(MemberIndex).collect(), ..Accusations::default() };
         let mut rng = crate::random::Rng::new([1; 32]);

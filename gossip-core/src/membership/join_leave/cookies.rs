@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cookie_proves_one_address_of_one_node_for_a_while() {
+    fn cookie_is_bound_to_address_and_id_and_expires() {
         let cookies = Cookies::new(&mut Rng::new([1; 32]));
         let id = NodeId::from_name("a");
         let cookie = cookies.make(at(100), &7_u64, id);

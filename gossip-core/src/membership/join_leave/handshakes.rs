@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn contacts_are_asked_in_turn_until_their_time_is_over() {
+    fn contacts_are_retried_round_robin_until_the_timeout() {
         let (mut handshakes, config) = begun(Kind::Reported, 2);
         assert_eq!([0, 0, 1].map(|now| handshakes.poll_turn(at(now), &config)), [Some((1, 0)), None, Some((2, 0))]);
         assert!(handshakes.complete(&1));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_contact_that_does_not_answer_is_asked_less_often() {
+    fn retries_back_off_exponentially() {
         let (mut handshakes, config) = begun(Kind::Reported, 1);
         let mut now = at(0);
         for wait in [1, 1, 1, 2, 4, 4] {
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_join_is_not_repeated_and_may_get_a_late_response() {
+    fn single_join_is_not_retried_but_accepts_a_late_response() {
         let (mut handshakes, config) = begun(Kind::Single, 1);
         handshakes.get_mut(&1).unwrap().asked_at = Some(at(0));
         assert_eq!((handshakes.poll_failed(at(9), &config), handshakes.poll_turn(at(9), &config)), (None, None));
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn one_cookie_of_a_slow_contact_is_answered_and_its_next_response_awaited() {
+    fn first_cookie_of_a_slow_contact_postpones_the_retry() {
         let (mut handshakes, config) = begun(Kind::Reported, 1);
         let moment = |units: u32| at(0) + config.join_retry * units;
         assert_eq!([0, 1].map(|units| handshakes.poll_turn(moment(units), &config)), [Some((1, 0)); 2]);
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cookie_is_repeated_twice() {
+    fn cookie_is_reused_for_two_retries() {
         let (mut handshakes, config) = begun(Kind::Reported, 1);
         assert_eq!(handshakes.poll_turn(at(0), &config), Some((1, 0)));
         assert!(handshakes.accept_cookie(at(0), &config, &1, 9));
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_less_important_handshake_makes_room() {
+    fn only_lower_priority_handshakes_are_evicted() {
         for (kind, makes_room) in [(Kind::Single, true), (Kind::Repeated, true), (Kind::Reported, false)] {
             let (mut handshakes, _) = begun(kind, MAX_HANDSHAKES);
             assert_eq!(handshakes.begin(at(0), &0, Kind::Reported, Merge::Always).is_some(), makes_room);

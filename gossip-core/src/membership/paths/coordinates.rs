@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn three_that_measure_each_other_find_places_that_explain_it() {
+    fn three_nodes_converge_on_their_round_trip_times() {
         let rtt = [[0, 20, 50], [20, 0, 40], [50, 40, 0]];
         let mut nodes: Vec<Coordinates> = (0..3).map(|_| Coordinates::new()).collect();
         for round in 0..300_u32 {
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_trip_is_distance_and_heights() {
+    fn round_trip_is_distance_plus_heights() {
         // Positions: 300 and 400 units of 16 µs make 500 units, or 8 ms. Heights: 10² and 20² units of 8 µs make 4 ms.
         let (a, b) = (packed_at([300, 0, -5], 10, 1), packed_at([0, 400, -5], 20, 1));
         assert_eq!(a.round_trip(b), Duration::from_millis(12));
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn the_farthest_places_do_not_overflow_and_nobody_leaves_the_space() {
+    fn extreme_coordinates_do_not_overflow() {
         let far = packed_at([i16::MIN; 3], 255, 0);
         let mut own = Coordinates::new();
         for direction_seed in 0..2000 {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_liar_moves_who_is_sure_of_its_place_by_little_and_nobody_by_more_than_the_step() {
+    fn false_coordinate_has_a_bounded_effect() {
         let mut sure = Coordinates::new();
         (0..100).for_each(|_| sample(&mut sure, packed_at([625, 0, 0], 1, 26), 10));
         let before = sure.at;
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn two_at_one_place_part() {
+    fn nodes_at_the_same_position_move_apart() {
         let mut own = Coordinates::new();
         (0..50).for_each(|_| sample(&mut own, packed_at([0; 3], 0, 26), 30));
         let estimate = own.packed.round_trip(packed_at([0; 3], 0, 26));
@@ -258,13 +258,13 @@ mod tests {
     }
 
     #[test]
-    fn a_place_travels_to_the_nearest_unit() {
+    fn packing_rounds_to_the_nearest_unit() {
         let own = Coordinates { packed: pack([-8_001, 24_001, 0], 8_000 * 9 + 100, ONE / 2), ..Coordinates::new() };
         assert_eq!(own.coordinate(), Coordinate { position: [-1, 2, 0], height: 3, error: 127 });
     }
 
     #[test]
-    fn one_answer_of_four_tells_a_place_if_one_ping_of_five_is_random() {
+    fn one_ack_in_four_carries_the_coordinate() {
         let probe = |number| crate::wire::membership::Probe { number, fingerprint: 0 };
         let mut own = Coordinates::new();
         assert!(own.is_due_in_ack(Ping { probe: probe(1), promise: 1 }), "a beginner");

@@ -119,7 +119,7 @@ mod tests {
     use crate::wire::membership::{Claim, Record};
 
     #[test]
-    fn a_member_that_was_not_measured_is_waited_for_as_long_as_the_others() {
+    fn unmeasured_member_uses_the_typical_timeout() {
         let mut rng = Rng::new([1; 32]);
         let identity = |at: u8| Identity::new(NodeId::from_bytes([at; 16]), 1);
         let timeout = Duration::from_millis(300);

@@ -219,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_later_of_two_moments_is_told_over_the_end_of_the_circle() {
+    fn coarse_instants_compare_across_wraparound() {
         let end = 1_u64 << (32 + 14);
         for base in [1 << 20, end - (1 << 20), end, 5 * end - 20_000] {
             let (at, later) = (Instant::from_micros(base), Instant::from_micros(base + 40_000));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_was_heard_of_is_no_profile_yet() {
+    fn announced_version_does_not_count_as_a_profile() {
         let mut state = MemberState::new();
         state.expect_profile(0);
         assert_eq!(state.profile, None);

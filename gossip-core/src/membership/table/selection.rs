@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn members_are_picked_as_often_as_they_weigh() {
+    fn selection_is_proportional_to_weight() {
         let rng = &mut Rng::new([1; 32]);
         let mut table = table(rng, |_| "");
         table.set_weight(id(1), 400).unwrap();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_left_out_however_light() {
+    fn zero_weight_members_get_the_minimum_share() {
         let rng = &mut Rng::new([2; 32]);
         let mut table = table(rng, |_| "");
         table.set_weight(id(1), u16::MAX).unwrap();
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn three_of_four_are_of_the_own_zone_even_if_it_is_small() {
+    fn local_zone_gets_three_quarters_even_if_small() {
         let rng = &mut Rng::new([3; 32]);
         let table = table(rng, |at| if at < 4 { "here" } else { "there" });
         let drawn = drawn(&table, rng);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_of_one_member_tells_the_others() {
+    fn sole_member_of_a_zone_picks_remote_members() {
         let rng = &mut Rng::new([4; 32]);
         let table = table(rng, |at| if at == 0 { "here" } else { "there" });
         assert_eq!(drawn(&table, rng).iter().sum::<usize>(), DRAWN);
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_not_known_has_no_weight() {
+    fn set_weight_rejects_unknown_members() {
         let rng = &mut Rng::new([5; 32]);
         assert_eq!(table(rng, |_| "").set_weight(id(99), 1), Err(CommandError::UnknownMember));
     }

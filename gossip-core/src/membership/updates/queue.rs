@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_sent_goes_first() {
+    fn least_transmitted_update_is_sent_first() {
         let mut queue = UpdateQueue::new();
         (1..=3).for_each(|at| queue.put(MemberIndex(at)));
         assert_eq!(packet(&mut queue, 2, 9), [1, 2]);
@@ -153,14 +153,14 @@ mod tests {
     }
 
     #[test]
-    fn an_update_is_never_twice_in_one_packet() {
+    fn update_appears_at_most_once_per_packet() {
         let mut queue = UpdateQueue::new();
         queue.put(MemberIndex(1));
         assert_eq!(packet(&mut queue, 10, 9), [1]);
     }
 
     #[test]
-    fn an_update_is_done_after_its_transmissions() {
+    fn update_is_dequeued_at_the_transmission_limit() {
         let mut queue = UpdateQueue::new();
         queue.put(MemberIndex(1));
         for _ in 0..3 {
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_waits_once_however_often_it_is_put() {
+    fn repeated_puts_queue_a_member_once() {
         let mut queue = UpdateQueue::new();
         for _ in 0..5 {
             queue.put(MemberIndex(7));

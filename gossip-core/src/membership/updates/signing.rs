@@ -413,7 +413,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_sends_three_wrong_signatures_is_ignored_for_a_while_and_then_for_longer() {
+    fn three_invalid_signatures_cause_a_ban_that_doubles() {
         let mut signer = Signer::new(KeyPair::new(&[1; 32]), Roster::default());
         let mut stats = Stats::default();
         let right = signer.key.sign(b"right");
@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn members_with_passes_are_forgotten_once_they_are_gone() {
+    fn certificates_of_departed_members_are_evicted() {
         let mut signer = Signer::new(KeyPair::new(&[1; 32]), Roster::default());
         let me = crate::identity::Identity::new(NodeId::from_name("me"), 1);
         let mut rng = crate::random::Rng::new([1; 32]);
@@ -453,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn one_member_cannot_use_up_the_checks_of_all() {
+    fn one_member_cannot_exhaust_the_verification_budget() {
         let mut budget = VerificationBudget::default();
         let mut flood = |second: u64, sender: Option<&str>| {
             let (now, sender) = (Instant::from_micros(second * 1_000_000), sender.map(NodeId::from_name));
@@ -464,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_sent_wrong_signatures_is_forgotten_after_64_others_have() {
+    fn oldest_offender_is_evicted_at_the_limit() {
         let mut signer = Signer::new(KeyPair::new(&[1; 32]), Roster::default());
         let (mut stats, right) = (Stats::default(), signer.key.sign(b"right"));
         let mut is_heard = |sender: usize, message: &[u8]| {

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_of_all_kinds_come_back_as_they_were() {
+    fn all_entry_kinds_round_trip() {
         let value = |stamp, value| State::Value { stamp, value };
         let states = [
             value(5 << 16, b"one"),
@@ -256,13 +256,13 @@ mod tests {
     }
 
     #[test]
-    fn a_write_in_a_row_takes_a_byte_more_than_its_key_and_value() {
+    fn consecutive_write_has_one_byte_of_overhead() {
         let row = |at| entry(at, State::Value { stamp: 1 << 40 | at, value: &[1; 32] });
         assert_eq!(written(&[row(1), row(2), row(3)]).len() - written(&[row(1), row(2)]).len(), 49);
     }
 
     #[test]
-    fn there_is_one_way_to_write_an_entry() {
+    fn non_canonical_entries_are_rejected() {
         assert_eq!(read(&[STAMP, 2]).unwrap()[0].state, State::Value { stamp: 1 << 16, value: b"" });
         assert_eq!(read(&[STAMP, 1, 1]), Err(DecodeError::NonCanonical), "it is the next one");
         assert_eq!(read(&[STAMP, 3, 0]), Err(DecodeError::NonCanonical), "its counter is zero");
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_and_counters_of_stamps_have_limits() {
+    fn oversized_key_or_timestamp_counter_is_rejected() {
         let deleted = |len: usize| [&[4 | KEY, len as u8 | 0x80, (len >> 7) as u8][..], &[7; 300][..len]].concat();
         assert_eq!(read(&deleted(MAX_KEY)).map(|entries| entries.len()), Ok(1));
         assert_eq!(read(&deleted(MAX_KEY + 1)), Err(DecodeError::OutOfRange));

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn more_silence_is_needed_where_more_pings_are_lost() {
+    fn higher_loss_requires_more_pings_and_a_longer_timeout() {
         let timeout = Duration::from_secs(2);
         let needs = |answered: usize| {
             let mut loss = Loss::default();
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_pings_tell_the_loss() {
+    fn loss_estimate_converges_after_a_few_samples() {
         let mut loss = Loss::default();
         (0..6).for_each(|_| loss.sample(false));
         assert!(loss.significant_streak() > 24, "{loss:?}");

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn patience_doubles_twice_with_refutations_and_comes_back() {
+    fn suspicion_timeout_doubles_at_most_twice_and_decays() {
         let config = MembershipConfig::default().suspicion;
         let mut refutations = Refutations::default();
         let times = |refutations: &Refutations, now| {
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_flaps_from_its_third_refutation_on_until_it_was_well_for_ten_minutes() {
+    fn flapping_starts_at_three_refutations_and_ends_after_ten_minutes() {
         let mut refutations = Refutations::default();
         let told: [bool; 5] = core::array::from_fn(|now| {
             refutations.record(at(5000 + 5 * now as u64));
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn suspicions_are_hidden_only_after_the_report_of_flapping() {
+    fn suspicions_are_suppressed_only_after_flapping_is_reported() {
         let mut refutations = Refutations::default();
         [5000, 5005, 5010].into_iter().for_each(|now| refutations.record(at(now)));
         assert!(!refutations.is_reported_as_flapping(at(5011)));
