@@ -190,7 +190,7 @@ mod explain;
 #[doc(hidden)]
 pub mod event_queue;
 #[cfg(any(feature = "broadcast", feature = "kv"))]
-mod heirs;
+mod handoff_targets;
 pub mod identity;
 #[cfg(feature = "kv")]
 pub mod kv;

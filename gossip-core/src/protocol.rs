@@ -58,7 +58,7 @@ pub(crate) struct Cx<'a, P> {
 impl<P: Peer> Cx<'_, P> {
     /// Records the round-trip time of a datagram to which a member responded immediately.
     pub(crate) fn record_uplink_rtt(&mut self, row: MemberIndex, rtt: Duration) {
-        self.uplink.backlog.note_jitter(self.now.saturating_sub(rtt), self.table.variation());
+        self.uplink.backlog.note_jitter(self.now.saturating_sub(rtt), self.table.typical_jitter());
         self.uplink.answered(self.now, row.number(), rtt, self.table.live().len() <= 2);
     }
 }

@@ -145,7 +145,7 @@ impl Harness {
             }
             if at != gone {
                 let (_, cx) = self.parts(at);
-                cx.table.bury(identity(gone).id);
+                cx.table.mark_left(identity(gone).id);
             }
         }
     }

@@ -26,13 +26,13 @@ pub enum Safeguard {
 impl Config {
     /// Whether the safeguard is enabled.
     #[cfg(not(feature = "ablation"))]
-    pub(crate) const fn keeps(&self, _: Safeguard) -> bool {
+    pub(crate) const fn has_safeguard(&self, _: Safeguard) -> bool {
         true
     }
 
     /// Whether the safeguard is enabled.
     #[cfg(feature = "ablation")]
-    pub(crate) fn keeps(&self, safeguard: Safeguard) -> bool {
+    pub(crate) fn has_safeguard(&self, safeguard: Safeguard) -> bool {
         !self.without.contains(&safeguard)
     }
 }

@@ -122,7 +122,7 @@ impl Default for SuspicionConfig {
 
 impl MembershipConfig {
     /// Returns `sync_interval`, capped at eight probe intervals.
-    pub(crate) fn sync_pause(&self) -> Duration {
+    pub(crate) fn effective_sync_interval(&self) -> Duration {
         self.sync_interval.min(self.probe_interval * 8)
     }
 

@@ -29,7 +29,7 @@ impl<P: Peer> Readiness<P> {
         readiness.contact_check.contact_timeout = config.join_timeout;
         // A quick restart goes unnoticed. The cluster finds the node with a regular probe, and then syncs its member
         // list.
-        readiness.initial_sync.sole_contact_wait = (config.probe_interval + config.sync_pause()) * 2;
+        readiness.initial_sync.sole_contact_wait = (config.probe_interval + config.effective_sync_interval()) * 2;
         readiness
     }
 

@@ -18,9 +18,9 @@
 //!   relays.
 
 mod address_book;
-mod answer;
 mod detection;
 mod facade;
+mod handlers;
 mod intent;
 mod join_leave;
 pub(crate) mod name;
@@ -267,7 +267,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Asks the sender for its full identity, because its short name is unknown.
-    pub(crate) fn ask_who(&mut self, cx: &mut Cx<'_, P>, source: &Source<'_, P>) {
+    pub(crate) fn request_identity(&mut self, cx: &mut Cx<'_, P>, source: &Source<'_, P>) {
         self.intents.push(cx.stats, Target::answer(source), Intent::WhoAreYou);
     }
 

@@ -178,11 +178,11 @@ impl<P: Peer> Node<P> {
         let effect = self.access.as_mut()?.state.handle_packet(&context, packet);
         match effect {
             Some(Effect::NewKey) => self.use_new_key(),
-            Some(Effect::Progress) if is_running => self.membership.note_key_change(now),
+            Some(Effect::Progress) if is_running => self.membership.record_key_change(now),
             Some(Effect::Progress | Effect::None) | None => {}
         }
         if effect.is_some() && lane == Lane::Stream {
-            self.relay.note_guest(from);
+            self.relay.record_guest(from);
         }
         self.advance_access();
         Some(effect.map(drop).ok_or(PacketError::Unopened))
@@ -233,7 +233,7 @@ impl<P: Peer> Node<P> {
 
         let now = self.shared.now;
         if !self.awaits_key() {
-            self.membership.note_key_change(now);
+            self.membership.record_key_change(now);
         }
         for member in self.expelled().to_vec() {
             self.membership.remove_expelled(&mut self.shared.cx(now), member);

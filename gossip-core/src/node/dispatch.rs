@@ -201,7 +201,7 @@ impl<P: Peer> Node<P> {
         let cx = &mut self.shared.cx(now);
         #[cfg(feature = "identities")]
         if proof == Proof::Shared {
-            return self.membership.handle_unproved(cx, source, section);
+            return self.membership.handle_unauthenticated(cx, source, section);
         }
         #[cfg(feature = "sealed")]
         if proof == Proof::MaybeReplayed {

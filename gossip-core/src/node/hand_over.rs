@@ -1,5 +1,5 @@
 //! Hand-over of this node's writes and messages, before it leaves or when it is flushed. The node requests receipts
-//! from a few members (the *targets*, see [`Heirs`]) and resends whatever they are missing.
+//! from a few members (the *targets*, see [`HandoffTargets`]) and resends whatever they are missing.
 
 use alloc::boxed::Box;
 use core::fmt;
@@ -7,7 +7,7 @@ use core::fmt;
 use super::Node;
 #[cfg(feature = "broadcast")]
 use crate::broadcast::MessageHandOver;
-use crate::heirs::{HeirSet, Heirs};
+use crate::handoff_targets::{HandoffTargets, TargetSet};
 #[cfg(feature = "kv")]
 use crate::kv::WriteHandOver;
 use crate::peer::Peer;
@@ -40,7 +40,7 @@ pub(super) struct HandOver<P: Peer> {
     /// The node calls the hand-over through function pointers, so that a program that never leaves does not link it.
     pub(super) handle_timeout: fn(&mut Node<P>, Instant),
     pub(super) handle_response: HandleResponse<P>,
-    heirs: Heirs,
+    targets: HandoffTargets,
     #[cfg(feature = "kv")]
     writes: WriteHandOver,
     #[cfg(feature = "broadcast")]
@@ -62,7 +62,7 @@ impl<P: Peer> HandOver<P> {
         Self {
             handle_timeout: Node::continue_hand_over,
             handle_response: Node::handle_hand_over_response,
-            heirs: Heirs::default(),
+            targets: HandoffTargets::default(),
             #[cfg(feature = "kv")]
             writes: WriteHandOver::default(),
             #[cfg(feature = "broadcast")]
@@ -75,12 +75,12 @@ impl<P: Peer> HandOver<P> {
         }
     }
 
-    fn is_held_by(&self, heir: HeirSet) -> bool {
+    fn is_held_by(&self, target: TargetSet) -> bool {
         let parts = [
             #[cfg(feature = "kv")]
-            self.writes.is_held_by(heir),
+            self.writes.is_held_by(target),
             #[cfg(feature = "broadcast")]
-            self.messages.is_held_by(heir),
+            self.messages.is_held_by(target),
         ];
         !parts.contains(&false)
     }
@@ -161,11 +161,11 @@ impl<P: Peer> Node<P> {
             return;
         }
         hand_over.round_at = Some(cx.now + cx.config.membership.gossip_interval);
-        hand_over.heirs.fill(cx);
+        hand_over.targets.fill(cx);
         #[cfg(feature = "kv")]
-        hand_over.writes.ask(cx, &mut self.kv, &hand_over.heirs);
+        hand_over.writes.ask(cx, &mut self.kv, &hand_over.targets);
         #[cfg(feature = "broadcast")]
-        hand_over.messages.ask(cx, &mut self.broadcast, &hand_over.heirs);
+        hand_over.messages.ask(cx, &mut self.broadcast, &hand_over.targets);
         self.end_hand_over_if_done();
     }
 
@@ -174,20 +174,20 @@ impl<P: Peer> Node<P> {
     fn handle_hand_over_response(&mut self, now: Instant, from: &Source<'_, P>, section: &Section<'_, P>) {
         let cx = &mut self.shared.cx(now);
         let Some(hand_over) = &mut self.hand_over else { return };
-        let Some(heir) = hand_over.heirs.find(from) else { return };
+        let Some(target) = hand_over.targets.find(from) else { return };
         let is_progress = match section {
             #[cfg(feature = "kv")]
             Section::Kv(wire::kv::Section::Receipt(wire::kv::Receipt::Answer(seen))) => {
-                hand_over.writes.handle_receipt(cx, &mut self.kv, from, heir, seen)
+                hand_over.writes.handle_receipt(cx, &mut self.kv, from, target, seen)
             }
             #[cfg(feature = "broadcast")]
             Section::Broadcast(wire::broadcast::Section::Receipt(receipt)) => {
-                hand_over.messages.handle_receipt(cx, &mut self.broadcast, from, heir, receipt)
+                hand_over.messages.handle_receipt(cx, &mut self.broadcast, from, target, receipt)
             }
             #[cfg(feature = "broadcast")]
-            Section::Bulk(wire::bulk::Section::Have(have)) => hand_over.messages.handle_have(heir, have),
+            Section::Bulk(wire::bulk::Section::Have(have)) => hand_over.messages.handle_have(target, have),
             #[cfg(feature = "broadcast")]
-            Section::Unknown(wire::tag::BODY_STATUS, body) => hand_over.messages.handle_status(heir, body),
+            Section::Unknown(wire::tag::BODY_STATUS, body) => hand_over.messages.handle_status(target, body),
             _ => return,
         };
         hand_over.answered_at = cx.now;
@@ -207,7 +207,7 @@ impl<P: Peer> Node<P> {
         let is_done = if is_confirmed {
             // A dead or slow target does not delay the node, because it gets writes and small messages from the others.
             now >= hand_over.progress_at + config.probe_timeout
-                || hand_over.heirs.live(table).all(|(heir, _)| hand_over.is_held_by(heir))
+                || hand_over.targets.live(table).all(|(target, _)| hand_over.is_held_by(target))
         } else if now < hand_over.retry_until {
             false
         } else {

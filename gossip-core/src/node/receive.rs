@@ -217,7 +217,7 @@ impl<P: Peer> Node<P> {
         // Never respond to WHO_ARE_YOU with another one. It may carry only a short name, so two nodes that do not know
         // each other would loop forever.
         if !sections.any(|section| matches!(section, Section::Membership(membership::Section::WhoAreYou))) {
-            self.membership.ask_who(cx, source);
+            self.membership.request_identity(cx, source);
         }
         Err(PacketError::UnknownSender)
     }

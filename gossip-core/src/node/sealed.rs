@@ -125,7 +125,7 @@ impl<P: Peer> Node<P> {
             // to each other.
             let source =
                 Source { addr: from, sender: *cx.me, row: None, max_answer: Some(len.saturating_sub(1) as u32), lane };
-            self.membership.ask_who(cx, &source);
+            self.membership.request_identity(cx, &source);
         }
         Err(error)
     }

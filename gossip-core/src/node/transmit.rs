@@ -29,7 +29,7 @@ use crate::lane::Lane;
 use crate::membership::{self, MemberIndex};
 use crate::peer::Peer;
 use crate::protocol::{Protocol, Target, Urgency as _};
-use crate::relay::Way;
+use crate::relay::NextHop;
 #[cfg(feature = "sealed")]
 use crate::seal::{SealClass, SealContext, SealPlan, TAG};
 use crate::time::{Instant, earliest};
@@ -275,7 +275,7 @@ impl<P: Peer> Node<P> {
         }
 
         // All other packets wait in this node while the uplink is busy. In the uplink's queue they would delay pings.
-        let is_blocked = if lane == Lane::Datagram { self.is_uplink_full() } else { self.relay.holds_frames_back() };
+        let is_blocked = if lane == Lane::Datagram { self.is_uplink_full() } else { self.relay.has_fragment_backlog() };
         if is_blocked {
             return None;
         }
@@ -356,9 +356,9 @@ impl<P: Peer> Node<P> {
 
         if let Some(detour) = detour {
             write_via(detour.via, &mut packet).ok()?;
-            if matches!(detour.way, Way::Via(_)) {
+            if matches!(detour.next_hop, NextHop::Relay(_)) {
                 // Leave room for the relay's header and the authentication tag. A longer packet would be fragmented.
-                packet.keep_below(limit.saturating_sub(ENVELOPE + AUTH_TAG_LEN));
+                packet.set_soft_limit(limit.saturating_sub(ENVELOPE + AUTH_TAG_LEN));
             }
         }
 
@@ -369,7 +369,7 @@ impl<P: Peer> Node<P> {
             let tag_len = if seal_plan.as_ref().is_some_and(SealPlan::is_sealed) { TAG } else { 0 };
             #[cfg(not(feature = "sealed"))]
             let tag_len = 0;
-            packet.keep_below(crate::path::size::SHORT - tag_len);
+            packet.set_soft_limit(crate::path::size::SHORT - tag_len);
         }
 
         let header_len = packet.len();
@@ -385,8 +385,11 @@ impl<P: Peer> Node<P> {
         #[cfg(feature = "sealed")]
         if let (Some(seal), Some(seal_plan)) = (&self.seal, seal_plan.filter(SealPlan::is_sealed)) {
             let len = packet.finish_ids() + TAG;
-            let lane =
-                if let Some(Detour { way: Way::At(_, actual_lane), .. }) = detour { *actual_lane } else { to.lane };
+            let lane = if let Some(Detour { next_hop: NextHop::Direct(_, actual_lane), .. }) = detour {
+                *actual_lane
+            } else {
+                to.lane
+            };
             seal.seal(&seal_plan, lane, &mut buf[..len]);
             return Some(len);
         }

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::Relay;
-use super::route::{Way, advert};
+use super::route::{NextHop, advert};
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Status, Table};
@@ -61,11 +61,12 @@ impl<P: Peer> Relay<P> {
         }
         let names = advert(table, row).into_iter().flat_map(|advert| advert.relays());
         let relays: Vec<NodeId> = names.filter_map(|name| table.find_live(name)).filter_map(id).collect();
-        let names_relay = self.routes_of(table, row).and_then(|routes| routes.told).is_some_and(|name| name != 0);
+        let names_relay =
+            self.routes_of(table, row).and_then(|routes| routes.advertised_relay).is_some_and(|name| name != 0);
         let is_behind_nat = names_relay || advert(table, row).is_some();
-        let (via, addr, is_stream_only) = match self.way(table, now, row, Lane::Datagram) {
-            Way::Via(relay) => (Some(relay), None, false),
-            Way::At(addr, lane) => (None, Some(addr).filter(|addr| *addr != member.addr), lane == Lane::Stream),
+        let (via, addr, is_stream_only) = match self.next_hop(table, now, row, Lane::Datagram) {
+            NextHop::Relay(relay) => (Some(relay), None, false),
+            NextHop::Direct(addr, lane) => (None, Some(addr).filter(|addr| *addr != member.addr), lane == Lane::Stream),
         };
         let has_failed_repeatedly =
             self.routes_of(table, row).is_some_and(|routes| routes.search.has_failed_repeatedly(now));

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Relay;
-use super::route::{PeerRoutes, Way};
+use super::route::{NextHop, PeerRoutes};
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
@@ -28,7 +28,7 @@ impl<P: Peer> Relay<P> {
         if cx.table.live_row(row).is_none() {
             return false;
         }
-        let is_relayed = matches!(self.way(cx.table, cx.now, row, Lane::Datagram), Way::Via(_));
+        let is_relayed = matches!(self.next_hop(cx.table, cx.now, row, Lane::Datagram), NextHop::Relay(_));
         let stream = cx.table.stream_mut(row);
         if is_relayed && stream.is_doubted(cx.now) {
             // Fragments have failed too, and no probe covers a relay's connections, so try streams again.
@@ -37,11 +37,11 @@ impl<P: Peer> Relay<P> {
             stream.handle_unanswered(cx.now);
         }
         self.routes_mut(cx, row).stream_probes.allowed_from = cx.now;
-        matches!(self.way(cx.table, cx.now, row, Lane::Stream), Way::Via(_))
+        matches!(self.next_hop(cx.table, cx.now, row, Lane::Stream), NextHop::Relay(_))
     }
 
     /// Records that a frame was relayed, or was sent or received in fragments.
-    pub(crate) fn frame_detoured(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
+    pub(crate) fn record_frame_detour(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
         let (now, wait) = (cx.now, cx.config.membership.probe_timeout);
         let tests = &mut self.routes_mut(cx, row).stream_probes;
         if tests.allowed_from <= now {
@@ -58,8 +58,8 @@ impl<P: Peer> Relay<P> {
         let due: Vec<MemberIndex> =
             self.routes.iter_mut().filter_map(|(row, routes)| is_due(routes).then_some(*row)).collect();
         for row in due {
-            if let Way::At(addr, Lane::Datagram) = self.way(cx.table, cx.now, row, Lane::Datagram) {
-                self.probe(cx, row, Way::At(addr, Lane::Stream), 0);
+            if let NextHop::Direct(addr, Lane::Datagram) = self.next_hop(cx.table, cx.now, row, Lane::Datagram) {
+                self.probe(cx, row, NextHop::Direct(addr, Lane::Stream), 0);
             }
         }
     }

@@ -40,10 +40,10 @@ pub(crate) use self::advert::Advert;
 pub use self::facade::Route;
 use self::nat::Nat;
 use self::queue::{Bucket, Queue};
-pub(crate) use self::queue::{SMALL, Wrapper};
+pub(crate) use self::queue::{Envelope, SMALL};
 use self::reassembly::Reassembler;
 use self::route::PeerRoutes;
-pub(crate) use self::route::{Arrival, Way};
+pub(crate) use self::route::{Ingress, NextHop};
 pub(crate) use self::signal::{Signal, Signals};
 use crate::budget::Budget;
 use crate::lane::Lane;
@@ -69,9 +69,9 @@ const JOIN_BY_STREAM: Duration = Duration::from_secs(3);
 
 /// A queued path probe or echo.
 #[derive(Debug)]
-pub(crate) struct Test<P> {
+pub(crate) struct PathProbe<P> {
     pub(crate) row: MemberIndex,
-    pub(crate) way: Way<P>,
+    pub(crate) next_hop: NextHop<P>,
     pub(crate) path: Path<P>,
     /// The packet's anti-amplification size limit, if it responds to an unauthenticated packet.
     pub(crate) max_len: Option<u32>,
@@ -104,17 +104,17 @@ pub(crate) struct Relay<P> {
     timer: Option<Instant>,
     /// For each lane, when a packet was queued, or `None` if the lane has been polled since.
     pub(crate) unpolled: [Option<Instant>; 2],
-    pub(crate) tests: VecDeque<Test<P>>,
+    pub(crate) probes: VecDeque<PathProbe<P>>,
     /// The outgoing queues: urgent datagrams, datagrams that wait for uplink capacity, and frames.
     pub(crate) urgent: Queue<P>,
-    deferred: Queue<Wrapper<P>>,
+    deferred: Queue<Envelope<P>>,
     pub(crate) frames: Queue<P>,
     /// Number of deferred datagrams that carry fragments of this node's own frames.
     own_fragments: usize,
     /// Whether a queued datagram is sent before this node's own packets. The two alternate.
     pub(crate) has_turn: bool,
     /// The id of the most recently fragmented packet.
-    pub(crate) pieces: u16,
+    pub(crate) fragmented_packet_id: u16,
     /// The packet encapsulated in the one being handled, and its sender, relay and lane.
     pub(crate) inner: Vec<u8>,
     pub(crate) delivery: Option<(MemberIndex, MemberIndex, Lane)>,
@@ -141,13 +141,13 @@ impl<P: Peer> Relay<P> {
             sweep_at: Instant::ZERO,
             timer: None,
             unpolled: [None; 2],
-            tests: VecDeque::new(),
+            probes: VecDeque::new(),
             urgent: Queue::new(),
             deferred: Queue::new(),
             frames: Queue::new(),
             own_fragments: 0,
             has_turn: false,
-            pieces: 0,
+            fragmented_packet_id: 0,
             inner: Vec::new(),
             delivery: None,
             outer: Vec::new(),
@@ -174,7 +174,7 @@ impl<P: Peer> Relay<P> {
     }
 
     pub(crate) fn has_urgent(&self) -> bool {
-        self.active && !(self.tests.is_empty() && self.urgent.is_empty() && self.frames.is_empty())
+        self.active && !(self.probes.is_empty() && self.urgent.is_empty() && self.frames.is_empty())
     }
 
     pub(crate) fn has_packets(&self) -> bool {
@@ -192,29 +192,29 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Queues a payload until the uplink has capacity. Returns false if the queue is full.
-    pub(crate) fn queue_patient(&mut self, now: Instant, wrapper: Wrapper<P>, bytes: &[u8]) -> bool {
+    pub(crate) fn queue_deferred(&mut self, now: Instant, envelope: Envelope<P>, bytes: &[u8]) -> bool {
         self.wake(now + SWEEP);
         self.unpolled[Lane::Datagram as usize] = Some(now);
-        let (is_own, has_room) = (wrapper.is_own_frame, self.deferred.push(wrapper, bytes));
+        let (is_own, has_room) = (envelope.is_own_frame, self.deferred.push(envelope, bytes));
         self.own_fragments += usize::from(is_own && has_room);
         has_room
     }
 
     /// Dequeues the oldest deferred payload into `bytes`.
-    pub(crate) fn pop_patient(&mut self, now: Instant, bytes: &mut Vec<u8>) -> Option<Wrapper<P>> {
-        let wrapper = self.deferred.pop_with(|wrapper, queued| {
+    pub(crate) fn pop_deferred(&mut self, now: Instant, bytes: &mut Vec<u8>) -> Option<Envelope<P>> {
+        let envelope = self.deferred.pop_with(|envelope, queued| {
             queued.clone_into(bytes);
-            wrapper
+            envelope
         })?;
-        if wrapper.is_own_frame && self.own_fragments == MAX_OWN_FRAGMENTS {
+        if envelope.is_own_frame && self.own_fragments == MAX_OWN_FRAGMENTS {
             self.unpolled[Lane::Stream as usize] = Some(now);
         }
-        self.own_fragments -= usize::from(wrapper.is_own_frame);
-        Some(wrapper)
+        self.own_fragments -= usize::from(envelope.is_own_frame);
+        Some(envelope)
     }
 
     /// Whether the protocols should stop building frames, because the fragments of earlier ones are still queued.
-    pub(crate) fn holds_frames_back(&self) -> bool {
+    pub(crate) fn has_fragment_backlog(&self) -> bool {
         self.own_fragments >= MAX_OWN_FRAGMENTS
     }
 
@@ -230,7 +230,7 @@ impl<P: Peer> Relay<P> {
         while let Some(signal) = cx.table.signals.raised.pop() {
             match signal {
                 Signal::Silent(row) => self.search(cx, row, true),
-                Signal::Unheard => self.request_observed_address(cx),
+                Signal::NoHelperReplies => self.request_observed_address(cx),
                 Signal::FrameLost(row) => {
                     if self.frame_lost(cx, row) {
                         on_detour(cx, row);
@@ -239,7 +239,7 @@ impl<P: Peer> Relay<P> {
                 Signal::Reached { row, helper } => self.try_helper(cx, row, helper),
                 Signal::Welcomed { row, addr, hidden } => self.handle_welcome(cx, row, addr, hidden),
                 Signal::Refuted => self.forget_relays(cx, Instant::ZERO),
-                Signal::Slept(since) => {
+                Signal::Stalled(since) => {
                     self.forget_relays(cx, since);
                     self.ignore_routes_until = cx.now + cx.config.membership.probe_timeout;
                 }
@@ -293,7 +293,7 @@ impl<P: Peer> Relay<P> {
     }
 
     #[cfg(feature = "access")]
-    pub(crate) fn note_guest(&mut self, addr: &P) {
+    pub(crate) fn record_guest(&mut self, addr: &P) {
         self.guest = Some(addr.clone());
     }
 
@@ -336,9 +336,9 @@ impl<P: Peer> Relay<P> {
         admits
     }
 
-    fn send_test(&mut self, cx: &mut Cx<'_, P>, test: Test<P>) {
-        if self.tests.len() < cx.budget.cap(MAX_WAITING) {
-            self.tests.push_back(test);
+    fn send_probe(&mut self, cx: &mut Cx<'_, P>, probe: PathProbe<P>) {
+        if self.probes.len() < cx.budget.cap(MAX_WAITING) {
+            self.probes.push_back(probe);
         } else {
             cx.stats.dropped_intents += 1;
         }

@@ -13,8 +13,8 @@
 use core::time::Duration;
 
 use super::retry::{RETRY, Retry};
-use super::route::{Arrival, Way, advert};
-use super::{Relay, Test};
+use super::route::{Ingress, NextHop, advert};
+use super::{PathProbe, Relay};
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Membership};
 use crate::path::route::Binding;
@@ -35,7 +35,7 @@ pub(super) fn echo_delay<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex) -> Duration 
 impl<P: Peer> Relay<P> {
     pub(super) fn probe_relay(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, relay: MemberIndex, flags: u8) {
         if relay != row && relay != ME && cx.table.live_row(relay).is_some() {
-            self.probe(cx, row, Way::Via(relay), flags);
+            self.probe(cx, row, NextHop::Relay(relay), flags);
             self.probe_relay_address(cx, relay);
         }
     }
@@ -47,7 +47,7 @@ impl<P: Peer> Relay<P> {
             return;
         }
         if self.nat.is_stream_only() {
-            self.probe(cx, relay, Way::At(Self::external_address(cx, relay), Lane::Stream), flag::STREAM_ONLY);
+            self.probe(cx, relay, NextHop::Direct(Self::external_address(cx, relay), Lane::Stream), flag::STREAM_ONLY);
         } else {
             self.test_addresses(cx, relay, 0, true);
         }
@@ -68,18 +68,18 @@ impl<P: Peer> Relay<P> {
         let bound = routes.route.bound[0].as_ref().map(|binding| binding.addr.clone());
         let bound = bound.filter(|addr| Some(addr) != suggested.as_ref());
         for addr in [Some(own), bound, suggested].into_iter().flatten() {
-            self.probe(cx, row, Way::At(addr, Lane::Datagram), flags);
+            self.probe(cx, row, NextHop::Direct(addr, Lane::Datagram), flags);
         }
     }
 
-    pub(super) fn probe(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, way: Way<P>, flags: u8) {
-        let (addr, lane) = match &way {
-            Way::At(addr, lane) => (addr.clone(), Some(*lane)),
-            Way::Via(relay) => (cx.table.row(*relay).addr.clone(), None),
+    pub(super) fn probe(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, next_hop: NextHop<P>, flags: u8) {
+        let (addr, lane) = match &next_hop {
+            NextHop::Direct(addr, lane) => (addr.clone(), Some(*lane)),
+            NextHop::Relay(relay) => (cx.table.row(*relay).addr.clone(), None),
         };
         self.routes_mut(cx, row).asked = cx.now;
         let path = Path { flags, token: self.token(cx, row, &addr, lane), echo: 0, addr };
-        self.send_test(cx, Test { row, way, path, max_len: None });
+        self.send_probe(cx, PathProbe { row, next_hop, path, max_len: None });
     }
 
     /// Returns the probe token for a path, which is either an address and lane, or a relay's address if `lane` is
@@ -97,16 +97,16 @@ impl<P: Peer> Relay<P> {
         &mut self,
         cx: &mut Cx<'_, P>,
         membership: &mut Membership<P>,
-        arrival: &Arrival<'_, P>,
+        ingress: &Ingress<'_, P>,
         path: &Path<P>,
     ) -> bool {
-        let row = arrival.row;
+        let row = ingress.row;
         let was_open = self.routes_mut(cx, row).search.next.is_some();
-        let next_hops = |relay: &Self, cx: &Cx<'_, P>| LANES.map(|lane| relay.way(cx.table, cx.now, row, lane));
+        let next_hops = |relay: &Self, cx: &Cx<'_, P>| LANES.map(|lane| relay.next_hop(cx.table, cx.now, row, lane));
         let before = was_open.then(|| next_hops(self, cx));
-        match arrival.relay {
+        match ingress.relay {
             Some(relay) => self.handle_relayed(cx, row, relay, path),
-            None => self.handle_direct(cx, arrival, path),
+            None => self.handle_direct(cx, ingress, path),
         }
         let is_found = was_open && self.routes_mut(cx, row).search.next.is_none();
         if is_found {
@@ -118,20 +118,24 @@ impl<P: Peer> Relay<P> {
     fn handle_relayed(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, relay: MemberIndex, path: &Path<P>) {
         if path.echo == 0 {
             // Send the echo to a member behind NAT through its own relay.
-            let is_hidden = self.is_hidden(cx.table, row);
-            let way = if is_hidden { self.way(cx.table, cx.now, row, Lane::Datagram) } else { Way::Via(relay) };
-            let way = if matches!(way, Way::Via(_)) {
-                way
+            let is_behind_nat = self.is_behind_nat(cx.table, row);
+            let next_hop = if is_behind_nat {
+                self.next_hop(cx.table, cx.now, row, Lane::Datagram)
             } else {
-                Way::Via(self.advertised_relays(cx.table, row).next().unwrap_or(relay))
+                NextHop::Relay(relay)
             };
-            if let Way::Via(relay) = way {
+            let next_hop = if matches!(next_hop, NextHop::Relay(_)) {
+                next_hop
+            } else {
+                NextHop::Relay(self.advertised_relays(cx.table, row).next().unwrap_or(relay))
+            };
+            if let NextHop::Relay(relay) = next_hop {
                 self.probe_relay_address(cx, relay);
             }
             let echo = Path { flags: 0, token: 0, echo: path.token, addr: path.addr.clone() };
-            self.send_test(cx, Test { row, way, path: echo, max_len: None });
+            self.send_probe(cx, PathProbe { row, next_hop, path: echo, max_len: None });
             // Otherwise no search is needed, because replies follow the route of the next incoming packet.
-            if path.has(flag::SEARCH) && (is_hidden || self.nat.has(relay)) {
+            if path.has(flag::SEARCH) && (is_behind_nat || self.nat.has(relay)) {
                 self.search(cx, row, false);
             }
             return;
@@ -156,8 +160,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    fn handle_direct(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>, path: &Path<P>) {
-        let Arrival { row, from, lane, .. } = *arrival;
+    fn handle_direct(&mut self, cx: &mut Cx<'_, P>, ingress: &Ingress<'_, P>, path: &Path<P>) {
+        let Ingress { row, from, lane, .. } = *ingress;
         let is_only = lane == Lane::Stream && path.has(flag::STREAM_ONLY);
         let is_own = lane == Lane::Datagram && cx.table.row(row).addr == *from;
         if lane == Lane::Datagram && path.addr != cx.table.row(ME).addr {
@@ -179,16 +183,18 @@ impl<P: Peer> Relay<P> {
             }
             self.use_verified_address(cx, row, from, lane, is_only);
             if path.has(flag::KEEP) {
-                self.handle_relay_echo(cx, arrival, path);
+                self.handle_relay_echo(cx, ingress, path);
             }
         }
         if path.token == 0 {
             return;
         }
-        let (is_hidden, now) = (self.is_hidden(cx.table, row) || path.has(flag::KEEP), cx.now);
+        let (is_behind_nat, now) = (self.is_behind_nat(cx.table, row) || path.has(flag::KEEP), cx.now);
         let routes = self.routes_mut(cx, row);
         let is_used = match is_own {
-            true => routes.route.is_direct || !is_hidden && routes.route.via.is_none() && !routes.route.is_stream_only,
+            true => {
+                routes.route.is_direct || !is_behind_nat && routes.route.via.is_none() && !routes.route.is_stream_only
+            }
             false => {
                 routes.route.is_bound(from, lane)
                     && routes.route.leased(now, lane).is_some()
@@ -199,16 +205,19 @@ impl<P: Peer> Relay<P> {
         let repeated = if is_first { flag::KEEP | flag::STREAM_ONLY } else { flag::STREAM_ONLY };
         let flags = path.flags & repeated | if self.limit > 0 { flag::SERVES } else { 0 };
         // A node with a conflicting id would also have another address, but would not report being behind NAT.
-        let may_move = is_own || is_hidden || lane == Lane::Stream;
+        let may_move = is_own || is_behind_nat || lane == Lane::Stream;
         let token = if is_first && !is_used && may_move { token } else { 0 };
         let path = Path { flags, token, echo: path.token, addr: from.clone() };
-        self.send_test(cx, Test { row, way: Way::At(from.clone(), lane), path, max_len: arrival.unsealed });
+        self.send_probe(
+            cx,
+            PathProbe { row, next_hop: NextHop::Direct(from.clone(), lane), path, max_len: ingress.unsealed },
+        );
     }
 
     /// Switches to an address from which the member has echoed a probe.
     fn use_verified_address(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: &P, lane: Lane, is_only: bool) {
         let is_own = cx.table.row(row).addr == *addr;
-        let was_direct = matches!(self.way(cx.table, cx.now, row, lane), Way::At(..));
+        let was_direct = matches!(self.next_hop(cx.table, cx.now, row, lane), NextHop::Direct(..));
         if lane == Lane::Stream {
             cx.table.stream_mut(row).handle_tested();
         }
@@ -235,25 +244,30 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Handles a datagram from an unverified address of a member behind NAT.
-    pub(super) fn handle_new_source(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>) {
-        let Arrival { row, from, told, unsealed: None, .. } = *arrival else { return };
+    pub(super) fn handle_new_source(&mut self, cx: &mut Cx<'_, P>, ingress: &Ingress<'_, P>) {
+        let Ingress { row, from, advertised_relay, unsealed: None, .. } = *ingress else { return };
         // The member's relay must follow the address change immediately, and so must every member if it has no relay.
-        let is_urgent = told.and_then(|told| cx.table.find_live(told)).is_none_or(|relay| relay == ME);
+        let is_urgent = advertised_relay
+            .and_then(|advertised_relay| cx.table.find_live(advertised_relay))
+            .is_none_or(|relay| relay == ME);
         let (now, routes) = (cx.now, self.routes_mut(cx, row));
         routes.seen = Some(from.clone());
         let has_moved = routes.route.bound[0].take_if(|_| !is_urgent).is_some();
         if (is_urgent || has_moved) && !routes.route.is_direct && now.since(routes.asked) >= PAUSE {
-            self.probe(cx, row, Way::At(from.clone(), Lane::Datagram), 0);
+            self.probe(cx, row, NextHop::Direct(from.clone(), Lane::Datagram), 0);
         }
     }
 
     /// Notifies a member that its observed address differs from the advertised one. The triggering packet must be
     /// authenticated and not a replay.
-    pub(crate) fn tell_address(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, from: &P) {
+    pub(crate) fn send_observed_address(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, from: &P) {
         if cx.now.since(self.budget.address_sent_at) >= PAUSE {
             self.budget.address_sent_at = cx.now;
             let path = Path { flags: 0, token: 0, echo: 0, addr: from.clone() };
-            self.send_test(cx, Test { row, way: Way::At(from.clone(), Lane::Datagram), path, max_len: None });
+            self.send_probe(
+                cx,
+                PathProbe { row, next_hop: NextHop::Direct(from.clone(), Lane::Datagram), path, max_len: None },
+            );
         }
     }
 }

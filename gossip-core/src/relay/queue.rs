@@ -18,7 +18,7 @@ const IDLE_CAPACITY: usize = 16 << 10;
 /// The header for a payload that is waiting for uplink capacity. The packet is encrypted only when it is sent. Urgent
 /// packets overtake it, so an earlier packet number could fall outside the receiver's replay window.
 #[derive(Debug)]
-pub(crate) struct Wrapper<P> {
+pub(crate) struct Envelope<P> {
     pub(crate) to: P,
     /// The row and short name of the member at that address.
     pub(crate) hop: (MemberIndex, u32),

@@ -48,8 +48,8 @@ pub(super) struct BackupSearch {
 impl<P: Peer> Relay<P> {
     /// Records a packet that could not be sent to a member as a plain datagram, and probes for better paths if that is
     /// due.
-    pub(crate) fn detoured(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
-        let (now, uses) = (cx.now, if self.is_hidden(cx.table, row) { PACKETS_PER_RETRY } else { 0 });
+    pub(crate) fn record_detour(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
+        let (now, uses) = (cx.now, if self.is_behind_nat(cx.table, row) { PACKETS_PER_RETRY } else { 0 });
         let retry = &mut self.routes_mut(cx, row).retry;
         retry.uses = retry.uses.saturating_add(1);
         if retry.uses >= uses && retry.at <= now {
@@ -60,17 +60,17 @@ impl<P: Peer> Relay<P> {
     /// Retries the most overdue direct path, so that a recovered link is noticed even without traffic.
     pub(super) fn retry_oldest(&mut self, cx: &mut Cx<'_, P>) {
         let due = self.routes.iter().filter(|(_, routes)| routes.route.via.is_some() && routes.retry.at <= cx.now);
-        let cut = due.filter(|(row, _)| !self.is_hidden(cx.table, **row));
+        let cut = due.filter(|(row, _)| !self.is_behind_nat(cx.table, **row));
         if let Some((row, _)) = cut.min_by_key(|(_, routes)| routes.retry.at) {
             self.retry(cx, *row);
         }
     }
 
     fn retry(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
-        let (now, is_hidden) = (cx.now, self.is_hidden(cx.table, row));
+        let (now, is_behind_nat) = (cx.now, self.is_behind_nat(cx.table, row));
         let advertised_relays: SmallVec<[MemberIndex; 4]> = self.advertised_relays(cx.table, row).collect();
         let routes = self.routes_mut(cx, row);
-        let (factor, longest) = if is_hidden { (4, MAX_RETRY_NAT) } else { (2, MAX_RETRY_BROKEN_LINK) };
+        let (factor, longest) = if is_behind_nat { (4, MAX_RETRY_NAT) } else { (2, MAX_RETRY_BROKEN_LINK) };
         let pause = (routes.retry.pause * factor).clamp(RETRY, longest);
         routes.retry = Retry { at: now + pause, pause, uses: 0 };
         // The relay nearest to the member is not necessarily the best one for this node, so race two of them.
@@ -87,7 +87,7 @@ impl<P: Peer> Relay<P> {
     /// Looks for a second relay around a broken link, with exponential backoff.
     pub(super) fn backup_search(&mut self, cx: &mut Cx<'_, P>) {
         let cut =
-            |row: MemberIndex| self.routes_of(cx.table, row)?.route.via.filter(|_| !self.is_hidden(cx.table, row));
+            |row: MemberIndex| self.routes_of(cx.table, row)?.route.via.filter(|_| !self.is_behind_nat(cx.table, row));
         let holds = self
             .budget
             .backup_search
@@ -108,7 +108,9 @@ impl<P: Peer> Relay<P> {
         // If the relay is reachable only over a connection, this node may receive no datagrams at all, and would need
         // its own relays.
         let (row, relay) = (backup_search.row, backup_search.relay);
-        if !self.nat.is_hidden() && self.routes_of(cx.table, relay).is_some_and(|routes| routes.route.is_stream_only) {
+        if !self.nat.is_behind_nat()
+            && self.routes_of(cx.table, relay).is_some_and(|routes| routes.route.is_stream_only)
+        {
             self.start_discovery(cx.now, row);
         }
         // Leave enough of the probe budget for searches, which are more important.

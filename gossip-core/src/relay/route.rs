@@ -30,17 +30,17 @@ const MAX_RECENT_RELAYS: usize = 3;
 
 /// The next hop for an outgoing packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Way<P> {
+pub(crate) enum NextHop<P> {
     /// Send the packet directly to an address.
-    At(P, Lane),
+    Direct(P, Lane),
     /// Encapsulate the packet and send it to a relay. If the relay is the destination itself, the frame is fragmented
     /// into datagrams.
-    Via(MemberIndex),
+    Relay(MemberIndex),
 }
 
 /// Describes how a packet from a known live member arrived.
 #[derive(Debug)]
-pub(crate) struct Arrival<'a, P> {
+pub(crate) struct Ingress<'a, P> {
     pub(crate) row: MemberIndex,
     /// The packet's observed source address and lane.
     pub(crate) from: &'a P,
@@ -48,9 +48,9 @@ pub(crate) struct Arrival<'a, P> {
     pub(crate) relay: Option<MemberIndex>,
     /// Whether the packet is only a path probe. The sender may still find a better path, so the return route is not
     /// changed.
-    pub(crate) is_test: bool,
+    pub(crate) is_probe: bool,
     /// The relay that the sender advertises, if it is behind NAT.
-    pub(crate) told: Option<u32>,
+    pub(crate) advertised_relay: Option<u32>,
     /// The packet's length if it is unauthenticated. To prevent amplification, the response must not be longer.
     pub(crate) unsealed: Option<u32>,
 }
@@ -63,8 +63,8 @@ pub(super) struct PeerRoutes<P> {
     /// When the direct path was abandoned.
     direct_failed_at: Instant,
     /// The relay most recently advertised in the member's packets. Only members behind NAT advertise one.
-    pub(super) told: Option<u32>,
-    /// The member's profile version when `via` and `told` were learned.
+    pub(super) advertised_relay: Option<u32>,
+    /// The member's profile version when `via` and `advertised_relay` were learned.
     version: u64,
     /// An unverified candidate address for the member.
     pub(super) seen: Option<P>,
@@ -86,12 +86,12 @@ pub(super) struct PeerRoutes<P> {
 impl<P: Peer> PeerRoutes<P> {
     /// Whether the member is known to support reassembly. Versions up to 0.1.1 do not.
     fn supports_fragments(&self) -> bool {
-        self.tested.is_some() || self.told.is_some()
+        self.tested.is_some() || self.advertised_relay.is_some()
     }
 
     /// Routes subsequent packets through `relay`.
     pub(super) fn choose(&mut self, now: Instant, relay: MemberIndex) {
-        if self.route.use_relay(relay).is_none() && self.told.is_none() {
+        if self.route.use_relay(relay).is_none() && self.advertised_relay.is_none() {
             (self.retry, self.direct_failed_at) = (Retry::soon(now), now);
         }
     }
@@ -116,7 +116,7 @@ impl<P: Peer> Relay<P> {
                 member,
                 route: Route::unknown(),
                 direct_failed_at: Instant::ZERO,
-                told: None,
+                advertised_relay: None,
                 version,
                 seen: seen(),
                 nonce: cx.rng.u64(),
@@ -131,7 +131,7 @@ impl<P: Peer> Relay<P> {
             })
         });
         if core::mem::replace(&mut routes.version, version) != version && is_about_relays(cx.table, row, routes) {
-            (routes.route.via, routes.told, routes.retry) = (None, None, Retry::default());
+            (routes.route.via, routes.advertised_relay, routes.retry) = (None, None, Retry::default());
         }
         routes.used = cx.now;
         routes
@@ -143,8 +143,9 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Whether a member reports that it must be reached through relays.
-    pub(crate) fn is_hidden(&self, table: &Table<P>, row: MemberIndex) -> bool {
-        advert(table, row).is_some() || self.routes_of(table, row).is_some_and(|routes| routes.told.is_some())
+    pub(crate) fn is_behind_nat(&self, table: &Table<P>, row: MemberIndex) -> bool {
+        advert(table, row).is_some()
+            || self.routes_of(table, row).is_some_and(|routes| routes.advertised_relay.is_some())
     }
 
     /// Returns the live relays that a member advertises, excluding this node.
@@ -153,23 +154,23 @@ impl<P: Peer> Relay<P> {
         table: &'t Table<P>,
         row: MemberIndex,
     ) -> impl Iterator<Item = MemberIndex> + use<'t, P> {
-        let told = self.routes_of(table, row).and_then(|routes| routes.told);
-        let names = told.into_iter().chain(advert(table, row).into_iter().flat_map(Advert::relays));
+        let advertised_relay = self.routes_of(table, row).and_then(|routes| routes.advertised_relay);
+        let names = advertised_relay.into_iter().chain(advert(table, row).into_iter().flat_map(Advert::relays));
         names.filter_map(|name| table.find_live(name)).filter(move |relay| *relay != ME && *relay != row)
     }
 
     /// Whether a member is reachable without a relay, because it is not behind NAT or has a verified address.
     pub(super) fn reaches_directly(&self, table: &Table<P>, now: Instant, row: MemberIndex) -> bool {
-        !self.is_hidden(table, row)
+        !self.is_behind_nat(table, row)
             || self.routes_of(table, row).is_some_and(|routes| routes.route.needs_no_relay(now, Lane::Datagram))
     }
 
     /// Selects the next hop for a packet that was built for `lane`.
-    pub(crate) fn way(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> Way<P> {
+    pub(crate) fn next_hop(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> NextHop<P> {
         let routes = self.routes_of(table, row);
         let wanted = table.preferred_lane(row, now, lane);
         if !routes.is_some_and(|routes| routes.route.needs_no_relay(now, wanted)) {
-            let own = self.nat.first().filter(|_| self.nat.is_stream_only() && !self.is_hidden(table, row));
+            let own = self.nat.first().filter(|_| self.nat.is_stream_only() && !self.is_behind_nat(table, row));
             let relays = || {
                 routes
                     .and_then(|routes| routes.route.via)
@@ -182,24 +183,24 @@ impl<P: Peer> Relay<P> {
                 (status(relay) != Some(Status::Alive), !self.reaches_directly(table, now, *relay))
             };
             if let Some(relay) = relays().filter(|relay| status(relay).is_some()).min_by_key(doubts) {
-                return Way::Via(relay);
+                return NextHop::Relay(relay);
             }
         }
         if routes.is_none() && !self.nat.is_stream_only() {
-            return Way::At(table.row(row).addr.clone(), lane);
+            return NextHop::Direct(table.row(row).addr.clone(), lane);
         }
         // A node that neither provides nor uses relays keeps frames on the stream lane, as versions up to 0.1.1 do.
         let can_fragment = (self.limit > 0 || table.paths.connectivity.uses_relays())
             && routes.is_some_and(PeerRoutes::supports_fragments);
-        match self.leg(table, now, row, wanted) {
-            (_, Lane::Datagram) if lane == Lane::Stream && can_fragment => Way::Via(row),
-            (_, Lane::Datagram) if lane == Lane::Stream => Way::At(table.row(row).addr.clone(), lane),
-            (addr, lane) => Way::At(addr, lane),
+        match self.direct_hop(table, now, row, wanted) {
+            (_, Lane::Datagram) if lane == Lane::Stream && can_fragment => NextHop::Relay(row),
+            (_, Lane::Datagram) if lane == Lane::Stream => NextHop::Direct(table.row(row).addr.clone(), lane),
+            (addr, lane) => NextHop::Direct(addr, lane),
         }
     }
 
     /// Returns the address and lane for reaching a member without a relay, using `lane` if possible.
-    pub(crate) fn leg(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> (P, Lane) {
+    pub(crate) fn direct_hop(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> (P, Lane) {
         let (routes, own) = (self.routes_of(table, row), &table.row(row).addr);
         let wants_stream = lane == Lane::Stream || routes.is_some_and(|routes| routes.route.is_stream_only);
         let stream = routes.and_then(|routes| routes.route.leased(now, Lane::Stream));
@@ -209,16 +210,17 @@ impl<P: Peer> Relay<P> {
         match routes.filter(|routes| !routes.route.is_direct).and_then(|routes| routes.route.bound[0].as_ref()) {
             Some(binding) => (binding.addr.clone(), Lane::Datagram),
             // A member behind NAT may respond to datagrams at its address, yet accept no connections.
-            None if !table.may_take_frames(row, now) || self.is_hidden(table, row) => (own.clone(), Lane::Datagram),
+            None if !table.may_take_frames(row, now) || self.is_behind_nat(table, row) => (own.clone(), Lane::Datagram),
             None => (own.clone(), lane),
         }
     }
 
     /// Returns another member to ask for a missing profile, because the profile may list the only route to its owner.
-    pub(crate) fn informant(&self, cx: &mut Cx<'_, P>, row: MemberIndex) -> Option<MemberIndex> {
+    pub(crate) fn profile_source(&self, cx: &mut Cx<'_, P>, row: MemberIndex) -> Option<MemberIndex> {
         let table = &*cx.table;
-        let is_known =
-            |row| table.hints(row).0 > 0 || self.routes_of(table, row).is_some_and(|routes| routes.told.is_some());
+        let is_known = |row| {
+            table.hints(row).0 > 0 || self.routes_of(table, row).is_some_and(|routes| routes.advertised_relay.is_some())
+        };
         let is_bound =
             self.routes_of(table, row).is_some_and(|routes| routes.route.needs_no_relay(cx.now, Lane::Datagram));
         if !self.has_seen_nat || is_known(row) || is_bound || cx.rng.below(4) == 0 {
@@ -229,9 +231,9 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Records a datagram from a member's advertised address that names no relay, which shows that the member has none.
-    pub(crate) fn heard_openly(&mut self, row: MemberIndex) {
-        if let Some(routes) = self.routes.get_mut(&row).filter(|routes| routes.told.is_some()) {
-            (routes.told, routes.route.via) = (None, None);
+    pub(crate) fn record_direct_datagram(&mut self, row: MemberIndex) {
+        if let Some(routes) = self.routes.get_mut(&row).filter(|routes| routes.advertised_relay.is_some()) {
+            (routes.advertised_relay, routes.route.via) = (None, None);
         }
     }
 
@@ -241,26 +243,26 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Learns the return route from an incoming packet.
-    pub(crate) fn arrived(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>) {
-        let Arrival { row, from, lane, relay, told, .. } = *arrival;
+    pub(crate) fn learn_route(&mut self, cx: &mut Cx<'_, P>, ingress: &Ingress<'_, P>) {
+        let Ingress { row, from, lane, relay, advertised_relay, .. } = *ingress;
         let is_elsewhere = cx.table.row(row).addr != *from;
         if lane == Lane::Stream && is_elsewhere {
             self.guest = Some(from.clone());
         }
-        if relay.is_none() && told.is_none() && !self.routes.contains_key(&row) {
+        if relay.is_none() && advertised_relay.is_none() && !self.routes.contains_key(&row) {
             return;
         }
         // All packets for a member behind NAT pass through its relays, so that says nothing about the return path.
-        let detour = relay.filter(|relay| !arrival.is_test && *relay != row && !self.nat.has(*relay));
-        let detour = detour.filter(|_| told.is_none() && !self.is_hidden(cx.table, row));
+        let detour = relay.filter(|relay| !ingress.is_probe && *relay != row && !self.nat.has(*relay));
+        let detour = detour.filter(|_| advertised_relay.is_none() && !self.is_behind_nat(cx.table, row));
         let detour = detour.filter(|_| self.ignore_routes_until <= cx.now);
-        self.has_seen_nat |= told.is_some();
+        self.has_seen_nat |= advertised_relay.is_some();
         // If either side is slow to read, a path change takes that long to be noticed, and packets take as long again
         // to arrive.
         let hold = HOLD + echo_delay(cx, row) * 3;
         let (now, routes) = (cx.now, self.routes_mut(cx, row));
-        if let Some(told) = told {
-            if routes.told.replace(told).is_some_and(|before| before != told) {
+        if let Some(advertised_relay) = advertised_relay {
+            if routes.advertised_relay.replace(advertised_relay).is_some_and(|before| before != advertised_relay) {
                 routes.route.via = None;
             }
         }
@@ -270,7 +272,7 @@ impl<P: Peer> Relay<P> {
         } else if relay.is_none() {
             match routes.route.bound[lane as usize].as_mut().filter(|binding| binding.addr == *from) {
                 Some(binding) => binding.heard = now,
-                None if told.is_some() && lane == Lane::Datagram => self.handle_new_source(cx, arrival),
+                None if advertised_relay.is_some() && lane == Lane::Datagram => self.handle_new_source(cx, ingress),
                 None => (),
             }
         }
@@ -296,7 +298,7 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Forgets the connection to an address after the transport has lost it.
-    pub(crate) fn no_stream(&mut self, now: Instant, addr: &P) {
+    pub(crate) fn handle_stream_failure(&mut self, now: Instant, addr: &P) {
         for routes in self.routes.values_mut().filter(|routes| routes.route.is_bound(addr, Lane::Stream)) {
             routes.route.bound[1] = None;
         }
@@ -309,13 +311,14 @@ impl<P: Peer> Relay<P> {
     pub(super) fn sweep(&mut self, cx: &mut Cx<'_, P>, has_room: bool) {
         let (table, now) = (&*cx.table, cx.now);
         self.routes.retain(|row, routes| {
-            let is_hidden = routes.told.is_some() || table.live_row(*row).is_some() && advert(table, *row).is_some();
-            let is_needed = if is_hidden { routes.route.is_direct } else { routes.route.via.is_some() };
+            let is_behind_nat =
+                routes.advertised_relay.is_some() || table.live_row(*row).is_some() && advert(table, *row).is_some();
+            let is_needed = if is_behind_nat { routes.route.is_direct } else { routes.route.via.is_some() };
             let is_same = table.live_row(*row).is_some_and(|row| row.member == routes.member);
             is_same
                 && (is_needed
                     || routes.search.is_recent(now)
-                    || now.since(routes.used) < IDLE * (1 + u32::from(is_hidden)))
+                    || now.since(routes.used) < IDLE * (1 + u32::from(is_behind_nat)))
         });
         if has_room {
             self.retry_oldest(cx);
@@ -327,5 +330,5 @@ impl<P: Peer> Relay<P> {
 
 /// Whether a new profile supersedes what has been learned about a member's relays.
 fn is_about_relays<P: Peer>(table: &Table<P>, row: MemberIndex, routes: &PeerRoutes<P>) -> bool {
-    routes.told.is_some() || advert(table, row).is_some()
+    routes.advertised_relay.is_some() || advert(table, row).is_some()
 }

@@ -8,7 +8,7 @@ use gossip_collections::{SmallVec, sort};
 use super::Relay;
 use super::probe::echo_delay;
 use super::retry::BackupSearch;
-use super::route::Way;
+use super::route::NextHop;
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Status};
 use crate::peer::Peer;
@@ -156,7 +156,7 @@ impl<P: Peer> Relay<P> {
         }
         if round == 2 && cx.config.transport.stream.is_some() && cx.table.takes_frames(row, cx.now) {
             let addr = Self::external_address(cx, row);
-            self.probe(cx, row, Way::At(addr, Lane::Stream), flag::STREAM_ONLY);
+            self.probe(cx, row, NextHop::Direct(addr, Lane::Stream), flag::STREAM_ONLY);
         }
     }
 
@@ -194,7 +194,7 @@ impl<P: Peer> Relay<P> {
             self.budget.cursor = (self.budget.cursor + 1) % live;
             let relay = cx.table.live_at(self.budget.cursor);
             let is_cut = self.routes_of(cx.table, relay).is_some_and(|routes| routes.route.via.is_some());
-            let fits = cx.table.row(relay).status == Status::Alive && !is_cut && !self.is_hidden(cx.table, relay);
+            let fits = cx.table.row(relay).status == Status::Alive && !is_cut && !self.is_behind_nat(cx.table, relay);
             if fits && relay != ME && relay != row && !tested.contains(&relay) {
                 self.budget.untested.spend(cx.now, UNTESTED_COST);
                 left -= 1;

@@ -15,7 +15,7 @@ pub(crate) enum Signal<P> {
     /// A member is not responding.
     Silent(MemberIndex),
     /// The helpers of an indirect probe are not replying either, so this node may now be behind NAT.
-    Unheard,
+    NoHelperReplies,
     /// A member is not acknowledging frames.
     #[cfg_attr(not(feature = "direct"), allow(dead_code, reason = "direct messages alone confirm frames"))]
     FrameLost(MemberIndex),
@@ -29,7 +29,7 @@ pub(crate) enum Signal<P> {
     /// This node was declared down, so relays have been rejecting its packets.
     Refuted,
     /// This process has been stalled since the given time, so buffered packets do not reflect the current connectivity.
-    Slept(Instant),
+    Stalled(Instant),
 }
 
 /// The state shared between the relay layer and the protocols. It is stored in the member table.

@@ -82,7 +82,7 @@ fn section_fits_in_a_buffer_of_exactly_its_size() {
 #[test]
 fn only_the_first_section_may_exceed_the_soft_limit() {
     packet(1000, |w| {
-        w.keep_below(100);
+        w.set_soft_limit(100);
         let mut share = 0;
         w.with_share(20, |w| share = w.room());
         assert_eq!((share, w.room()), (20, 1000 - HEADER));

@@ -89,7 +89,7 @@ impl<'b> Writer<'b> {
     }
 
     /// Sets a soft limit of `len` bytes. An item that exceeds it is still written if it is the first in the packet.
-    pub(crate) fn keep_below(&mut self, len: usize) {
+    pub(crate) fn set_soft_limit(&mut self, len: usize) {
         self.soft_limit = len;
     }
 

@@ -52,7 +52,7 @@ impl<P: Peer> Bulk<P> {
 
     /// Adds a member as a download partner, unless the quota is full.
     pub(super) fn try_add_source(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
-        if self.free_partner_slots(cx.table.is_abroad(row)) > 0 {
+        if self.free_partner_slots(cx.table.is_in_remote_zone(row)) > 0 {
             self.add_source(cx, row);
         }
     }
@@ -103,7 +103,7 @@ impl<P: Peer> Bulk<P> {
             let Some(body) = body.filter(|body| !body.crosses_zones && !body.is_complete()) else { continue };
             let origin = cx.table.find(body.message.id.origin).filter(|row| cx.table.row(*row).status.is_live());
             let transfer = Transfer {
-                is_origin_local: origin.is_some_and(|row| !cx.table.is_abroad(row)),
+                is_origin_local: origin.is_some_and(|row| !cx.table.is_in_remote_zone(row)),
                 wait: origin.map_or(Duration::ZERO, |row| cx.table.response_timeout(row)).max(base_timeout(cx)),
                 age: cx.now.since(body.announced),
                 silence: cx.now.since(body.announced.max(self.received_at)),
@@ -140,7 +140,7 @@ impl<P: Peer> Bulk<P> {
         }
 
         let is_asked = |row| self.partners.iter().any(|(_, partner)| partner.row == row && partner.is_source);
-        let fits = |row| !is_asked(row) && (!is_shared || cx.table.is_abroad(row));
+        let fits = |row| !is_asked(row) && (!is_shared || cx.table.is_in_remote_zone(row));
         for row in cx.table.pick(cx.rng, self.free_partner_slots(true), fits) {
             self.try_add_source(cx, row);
         }
@@ -173,7 +173,7 @@ impl<P: Peer> Bulk<P> {
             let Some(partner) = self.partners.get_mut(slot) else { continue };
             let is_live =
                 cx.table.is_member(partner.row, partner.member) && cx.table.is_live_at(partner.row, &partner.addr);
-            partner.is_remote = is_live && cx.table.is_abroad(partner.row);
+            partner.is_remote = is_live && cx.table.is_in_remote_zone(partner.row);
             let was = partner.is_source;
             partner.is_source &= lacking && cx.now < partner.heard + idle_timeout;
             let stops = was && !partner.is_source;

@@ -110,7 +110,7 @@ impl<P: Peer> Bulk<P> {
     /// Returns the reordering window for a partner.
     pub(super) fn reorder_window(&self, cx: &Cx<'_, P>, partner: &Partner<P>) -> Duration {
         // Parts that are delayed together arrive close together, so interarrival jitter alone is an underestimate.
-        self.jitter.reorder_window(cx.table.round_trip(partner.row)).max(cx.table.variation() * 4)
+        self.jitter.reorder_window(cx.table.round_trip(partner.row)).max(cx.table.typical_jitter() * 4)
     }
 
     /// Returns when a partner's oldest outstanding request times out.

@@ -365,10 +365,10 @@ impl<P: Peer> Bulk<P> {
 
     fn add_partner(&mut self, cx: &Cx<'_, P>, row: MemberIndex) -> Option<PartnerSlot> {
         let member = cx.table.row(row);
-        let window = FetchWindow::new(cx.now, cx.table.variation());
+        let window = FetchWindow::new(cx.now, cx.table.typical_jitter());
         let mut partner =
             Partner::new(cx.now, row, member.member, member.addr.clone(), window, self.announcements_end());
-        partner.is_remote = cx.table.is_abroad(row);
+        partner.is_remote = cx.table.is_in_remote_zone(row);
         self.partners.insert(partner)
     }
 

@@ -87,7 +87,7 @@ impl<P: Peer> Broadcast<P> {
     /// Unanswered membership pings are a sign that neighbours may be gone, seconds before membership reports a failure.
     fn check_links_on_probe_loss(&mut self, cx: &mut Cx<'_, P>) {
         let misses = cx.table.loss.misses();
-        if core::mem::replace(&mut self.overlay.misses, misses) != misses && cx.table.loss.is_sign() {
+        if core::mem::replace(&mut self.overlay.misses, misses) != misses && cx.table.loss.suggests_failures() {
             self.check_all(cx);
         }
     }

@@ -295,7 +295,7 @@ impl<P: Peer> Broadcast<P> {
             link.heard = cx.now;
             if let Some((check, rtt)) = link.check.and_then(|check| Some((check, check.round_trip(cx.now, token)?))) {
                 link.check = None;
-                cx.table.has_answered(row);
+                cx.table.record_knows_me(row);
                 if check.count > 1 {
                     self.overlay.late_answer = Some(cx.now);
                 }
@@ -310,7 +310,7 @@ impl<P: Peer> Broadcast<P> {
             // The request has already timed out, so drop the link if the member accepted it.
             return (kind == LinkKind::Accept && slot.is_none()).then_some(LinkKind::Drop);
         };
-        cx.table.has_answered(row);
+        cx.table.record_knows_me(row);
         self.overlay.unanswered = 0;
         if request.attempts.count == 1 && slot.is_none() {
             self.overlay.measured += 1;

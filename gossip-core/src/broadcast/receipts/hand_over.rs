@@ -8,7 +8,7 @@ use gossip_collections::{BTreeMap, SmallVec};
 use crate::broadcast::bulk::MAX_ASKED;
 use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::{Broadcast, Intent, timing};
-use crate::heirs::{HeirSet, Heirs};
+use crate::handoff_targets::{HandoffTargets, TargetSet};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::wire::broadcast::{MAX_RECEIPT, Receipt, ShortId};
@@ -29,7 +29,7 @@ struct Pending {
     short: ShortId,
     /// Whether any member, not necessarily a handoff target, has the message.
     is_acknowledged: bool,
-    holders: HeirSet,
+    holders: TargetSet,
 }
 
 /// The payload of a message that is sent in parts.
@@ -38,7 +38,7 @@ struct Payload {
     parts: u32,
     /// Whether the tree has confirmed the payload. A target that has just joined may not be in the tree yet.
     is_confirmed: bool,
-    holders: HeirSet,
+    holders: TargetSet,
 }
 
 #[derive(Debug, Default)]
@@ -52,7 +52,7 @@ pub(crate) struct MessageHandOver {
     tokens: Vec<u16>,
     resends_left: usize,
     /// The live targets that have responded. Each must receive the payloads, because other members only cache them.
-    answering: HeirSet,
+    answering: TargetSet,
 }
 
 impl MessageHandOver {
@@ -91,23 +91,23 @@ impl MessageHandOver {
         self.messages.iter().filter(|message| !message.is_acknowledged || lacks_payload(&message.short)).count()
     }
 
-    pub(crate) fn is_held_by(&self, target: HeirSet) -> bool {
+    pub(crate) fn is_held_by(&self, target: TargetSet) -> bool {
         self.messages.iter().all(|message| message.holders & target != 0)
             && self.payloads.values().all(|payload| payload.holders & target != 0)
     }
 
-    fn lacks_payload(&self, target: HeirSet, message: &Pending) -> bool {
+    fn lacks_payload(&self, target: TargetSet, message: &Pending) -> bool {
         self.payloads.get(&message.short).is_some_and(|payload| payload.holders & target == 0)
     }
 
-    pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, heirs: &Heirs) {
+    pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, targets: &HandoffTargets) {
         self.review(broadcast);
-        self.answering &= heirs.live(cx.table).fold(0, |live, (target, _)| live | target);
+        self.answering &= targets.live(cx.table).fold(0, |live, (target, _)| live | target);
         // More packets would only lengthen the queue of a full uplink.
         let has_room = broadcast.intents.is_empty();
         self.resends_left = if has_room { RESENDS_PER_ROUND } else { 0 };
 
-        for (target, to) in heirs.live(cx.table) {
+        for (target, to) in targets.live(cx.table) {
             let questions = self.messages.chunks(MAX_RECEIPT).enumerate();
             let is_open = |message: &Pending| message.holders & target == 0 || self.lacks_payload(target, message);
             let open = questions.filter(|(_, chunk)| chunk.iter().any(is_open));
@@ -144,7 +144,7 @@ impl MessageHandOver {
         cx: &mut Cx<'_, P>,
         broadcast: &mut Broadcast<P>,
         from: &Source<'_, P>,
-        target: HeirSet,
+        target: TargetSet,
         receipt: &Receipt<'_>,
     ) -> bool {
         let Receipt::Answer { token, bits } = receipt else { return false };
@@ -171,14 +171,14 @@ impl MessageHandOver {
     }
 
     /// Handles an availability report. Returns whether it newly confirms that the target has a complete payload.
-    pub(crate) fn handle_have(&mut self, target: HeirSet, have: &Have<'_>) -> bool {
+    pub(crate) fn handle_have(&mut self, target: TargetSet, have: &Have<'_>) -> bool {
         let is_whole = |payload: &Payload| have.ranges().next() == Some(0..payload.parts);
         self.payloads.get(&have.body).is_some_and(is_whole) && self.record_holder(target, have.body)
     }
 
     /// Like [`Self::handle_have`] for a `BODY_STATUS` section, which also lists payloads that the target has since
     /// evicted or does not need.
-    pub(crate) fn handle_status(&mut self, target: HeirSet, body: &[u8]) -> bool {
+    pub(crate) fn handle_status(&mut self, target: TargetSet, body: &[u8]) -> bool {
         let Ok(Section::Status(Status::Confirmed | Status::Doubtful, ids)) = Section::read(tag::BODY_STATUS, body)
         else {
             return false;
@@ -187,7 +187,7 @@ impl MessageHandOver {
     }
 
     /// Records that a target has a payload, and returns whether this is new information.
-    fn record_holder(&mut self, target: HeirSet, short: ShortId) -> bool {
+    fn record_holder(&mut self, target: TargetSet, short: ShortId) -> bool {
         let payload = self.payloads.get_mut(&short).filter(|payload| payload.holders & target == 0);
         payload.map(|payload| payload.holders |= target).is_some()
     }

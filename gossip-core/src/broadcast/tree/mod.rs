@@ -111,10 +111,10 @@ fn is_ahead(a: u16, b: u16) -> bool {
 fn link_cost<P: Peer>(table: &Table<P>, link: &Link<P>) -> u32 {
     // Jitter delays a message at every hop, so weight it as in a retransmission timeout (RFC 6298 §2). Ignore it in
     // small clusters, where there are few hops to save and every change of parent delays messages.
-    let jitter = if table.live().len() >= MANY_MEMBERS { table.variation() } else { Duration::ZERO };
+    let jitter = if table.live().len() >= MANY_MEMBERS { table.typical_jitter() } else { Duration::ZERO };
     let round_trip = link.path.shortest + jitter * 4;
     let cost = u32::try_from(round_trip.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP_COST);
-    if table.is_abroad(link.row) { cost * 2 } else { cost }
+    if table.is_in_remote_zone(link.row) { cost * 2 } else { cost }
 }
 
 impl Tree {

@@ -187,7 +187,7 @@ impl<P: Peer> KvState<P> {
         // busy key would remember every generation that ever wrote it.
         self.prune_stable(&mut item);
         // The context keeps a deleted key from coming back. Simulations can turn that safeguard off to show its effect.
-        let should_use_context = !local.is_nothing() || cx.config.keeps(Safeguard::Covering);
+        let should_use_context = !local.is_nothing() || cx.config.has_safeguard(Safeguard::Covering);
         let judged = if should_use_context { self.judged(local, incoming) } else { Context::new() };
         item.join(&judged, incoming);
         self.prune(&mut item);

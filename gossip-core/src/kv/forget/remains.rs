@@ -55,7 +55,7 @@ impl<P: Peer> KvState<P> {
             let is_behind_gap = self.context.through(head.writer) < head.counter;
             self.stability.is_stable(head) || self.context.is_retired(head) || is_behind_gap && has_heard_all
         };
-        let waits = cx.config.keeps(Safeguard::Stability) && !item.heads().iter().all(is_stable);
+        let waits = cx.config.has_safeguard(Safeguard::Stability) && !item.heads().iter().all(is_stable);
         waits.then_some(overdue)
     }
 

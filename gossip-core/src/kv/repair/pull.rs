@@ -382,7 +382,9 @@ impl<P: Peer> KvState<P> {
             self.pull.yields_since = None;
             return false;
         }
-        if !self.pull.is_fetching_payloads && !cx.table.find_addr(with).is_some_and(|row| cx.table.is_abroad(row)) {
+        if !self.pull.is_fetching_payloads
+            && !cx.table.find_addr(with).is_some_and(|row| cx.table.is_in_remote_zone(row))
+        {
             return false;
         }
         self.pull.yields_since.get_or_insert(cx.now);
@@ -499,7 +501,7 @@ fn nearer_member<P: Peer>(cx: &mut Cx<'_, P>, than: &P) -> Option<P> {
     let far = table.find_addr(than)?;
     let distance = |row| {
         #[cfg(feature = "broadcast")]
-        if table.is_abroad(far) && !table.is_abroad(row) {
+        if table.is_in_remote_zone(far) && !table.is_in_remote_zone(row) {
             return Duration::ZERO;
         }
         table.round_trip(row) * 4 + TIMER_GRANULARITY

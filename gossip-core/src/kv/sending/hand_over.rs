@@ -1,9 +1,9 @@
 //! Hands off this node's writes to other members before it leaves the cluster.
 //!
-//! In each round, the node asks its handoff targets (*heirs*) for a *receipt*, which lists the writes of this node that
+//! In each round, the node asks its handoff targets (*targets*) for a *receipt*, which lists the writes of this node that
 //! they have seen. If a target is missing any, the node starts anti-entropy with it.
 
-use crate::heirs::{HeirSet, Heirs};
+use crate::handoff_targets::{HandoffTargets, TargetSet};
 use crate::kv::repair::pull::Span;
 use crate::kv::{Intent, KvState};
 use crate::peer::Peer;
@@ -16,7 +16,7 @@ pub(crate) struct WriteHandOver {
     /// The counter of the last write to hand off, or 0 if this node has written nothing.
     last_counter: u64,
     /// The targets that have confirmed all writes up to `last_counter`.
-    confirmed_heirs: HeirSet,
+    confirmed_targets: TargetSet,
     /// Whether this round has started anti-entropy with a target. One is enough, because the targets forward the
     /// writes.
     has_started_repair: bool,
@@ -38,15 +38,15 @@ impl WriteHandOver {
     }
 
     /// Whether this target has confirmed all writes, or there is nothing to hand off.
-    pub(crate) fn is_held_by(&self, heir: HeirSet) -> bool {
-        self.last_counter == 0 || self.confirmed_heirs & heir != 0
+    pub(crate) fn is_held_by(&self, target: TargetSet) -> bool {
+        self.last_counter == 0 || self.confirmed_targets & target != 0
     }
 
     /// Starts a round by requesting a receipt from each live target that has not confirmed all writes.
-    pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &mut KvState<P>, heirs: &Heirs) {
+    pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &mut KvState<P>, targets: &HandoffTargets) {
         self.has_started_repair = false;
-        for (_, target) in heirs.live(cx.table).filter(|(heir, _)| !self.is_held_by(*heir)) {
-            kv.intents.push(cx.stats, target, Intent::RequestReceipt(kv.last_write.writer));
+        for (_, to) in targets.live(cx.table).filter(|(target, _)| !self.is_held_by(*target)) {
+            kv.intents.push(cx.stats, to, Intent::RequestReceipt(kv.last_write.writer));
         }
     }
 
@@ -56,17 +56,17 @@ impl WriteHandOver {
         cx: &mut Cx<'_, P>,
         kv: &mut KvState<P>,
         from: &Source<'_, P>,
-        heir: HeirSet,
+        target: TargetSet,
         receipt: &Seen<'_>,
     ) -> bool {
         let writer = kv.last_write.writer;
-        if receipt.writer != writer || self.is_held_by(heir) {
+        if receipt.writer != writer || self.is_held_by(target) {
             return false;
         }
 
         kv.confirmed_through = kv.confirmed_through.max(receipt.through.min(kv.last_write.counter));
         if receipt.through >= self.last_counter {
-            self.confirmed_heirs |= heir;
+            self.confirmed_targets |= target;
             return true;
         }
 

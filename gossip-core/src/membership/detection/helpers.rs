@@ -76,7 +76,7 @@ impl<P: Peer> Membership<P> {
         self.ping_by_stream(cx, index);
         cx.table.signals.raise(Signal::Silent(index));
         if is_unheard {
-            cx.table.signals.raise(Signal::Unheard);
+            cx.table.signals.raise(Signal::NoHelperReplies);
         }
         for helper in helpers {
             // A helper that is far from this node may be equally far from the target. However, do not wait for helpers
@@ -163,7 +163,7 @@ impl<P: Peer> Membership<P> {
         let possible_helpers = cx.config.membership.indirect_probes.min(cx.table.live().len().saturating_sub(2));
         let is_connected = usize::from(check.helpers.replies) >= MIN_REPLIES.min(possible_helpers)
             || is_loop_slow(cx) && self.has_recent_response(cx)
-            || !cx.config.keeps(Safeguard::Abstention);
+            || !cx.config.has_safeguard(Safeguard::Abstention);
         if is_connected && self.is_slow_but_alive(cx, index) {
             return self.confirm_alive(cx, index, Evidence::Fresh);
         }

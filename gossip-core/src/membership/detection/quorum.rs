@@ -152,8 +152,8 @@ impl<P: Peer> Membership<P> {
         let validity = cx.config.membership.probe_interval * 5 / 2 + excess_ack_timeout;
         let silent = cx.now.since(*silent_since);
         let confirmed = accusations.confirmed(cx.now, cx.table, validity, silent);
-        let enough =
-            !cx.config.keeps(Safeguard::Confirmations) || confirmed.len() >= accusations.needed(config, cx.table);
+        let enough = !cx.config.has_safeguard(Safeguard::Confirmations)
+            || confirmed.len() >= accusations.needed(config, cx.table);
         let enough = enough && silent >= timeout && *pings_sent >= timing::conclusive_pings(cx);
         let first_accuser = accusations.accusers.first().map(|accuser| accuser.by);
         if !enough || self.repair.estimated_live(cx.table) > cx.table.live().len() {
@@ -375,7 +375,7 @@ impl<P: Peer> Membership<P> {
 
     /// Handles a veto, which reports that a suspect has responded to another member.
     pub(in crate::membership) fn handle_veto(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, member: Identity) {
-        if !from.is_known() || !cx.config.keeps(Safeguard::Veto) {
+        if !from.is_known() || !cx.config.has_safeguard(Safeguard::Veto) {
             return;
         }
         let Some(index) = cx.table.find(member.id) else { return };

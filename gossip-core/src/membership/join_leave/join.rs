@@ -60,7 +60,7 @@ impl<P: Peer> Joining<P> {
         sender: Identity,
         addr: &P,
     ) {
-        let at = now + config.sync_pause() * 2;
+        let at = now + config.effective_sync_interval() * 2;
         self.unknown_sender.get_or_insert_with(|| UnknownSender { sender, addr: addr.clone(), at });
     }
 }

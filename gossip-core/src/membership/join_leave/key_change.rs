@@ -15,7 +15,7 @@ const KEY_CHANGE_TIME: Duration = Duration::from_secs(10);
 impl<P: Peer> Membership<P> {
     /// Postpones suspicions and failure declarations, because this node is receiving a new key or has just installed
     /// one.
-    pub(crate) fn note_key_change(&mut self, now: Instant) {
+    pub(crate) fn record_key_change(&mut self, now: Instant) {
         self.key_changes_until = now + KEY_CHANGE_TIME;
     }
 

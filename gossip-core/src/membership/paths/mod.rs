@@ -51,7 +51,7 @@ impl<P: Peer> Table<P> {
     }
 
     /// Returns the round-trip jitter of a typical path.
-    pub(crate) fn variation(&self) -> Duration {
+    pub(crate) fn typical_jitter(&self) -> Duration {
         self.paths.typical.jitter()
     }
 

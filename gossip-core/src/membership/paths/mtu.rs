@@ -10,7 +10,7 @@ use crate::wire::{Writer, tag};
 
 impl<P: Peer> Membership<P> {
     /// Records that a datagram of `len` bytes exceeded the path MTU to a peer.
-    pub(crate) fn too_large(&self, cx: &mut Cx<'_, P>, peer: &P, len: usize) {
+    pub(crate) fn handle_too_large(&self, cx: &mut Cx<'_, P>, peer: &P, len: usize) {
         if len > SHORT && cx.table.paths.sizes.mark_narrow(cx.now, peer) {
             cx.events.push(Event::NarrowPath { peer: peer.clone() });
         }
@@ -37,7 +37,7 @@ impl<P: Peer> Membership<P> {
                 let ping = Intent::Ping { number: short, promise: 0 };
                 self.intents.push(cx.stats, Target { max_len: Some(SHORT as u32), ..to }, ping);
             }
-            Step::Narrow(peer) => self.too_large(cx, &peer, cx.config.transport.datagram_mtu),
+            Step::Narrow(peer) => self.handle_too_large(cx, &peer, cx.config.transport.datagram_mtu),
             Step::Undecided => {}
         }
     }

@@ -85,7 +85,7 @@ impl<P: Peer> Membership<P> {
 
     /// Handles an encrypted packet from a member. If the member is considered down and sends from a new address, it may
     /// have moved behind NAT during a partition. A join to that address notifies it of the verdict.
-    pub(crate) fn notice_moved(&mut self, cx: &Cx<'_, P>, index: MemberIndex, from: &P) {
+    pub(crate) fn check_moved(&mut self, cx: &Cx<'_, P>, index: MemberIndex, from: &P) {
         let row = cx.table.row(index);
         if row.status == Status::Down && row.addr != *from && self.is_running() {
             self.joining.notice(cx.now, &cx.config.membership, row.member, from);

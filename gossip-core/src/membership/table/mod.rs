@@ -209,7 +209,7 @@ impl<P: Peer> Table<P> {
 
     /// Marks a member as left, for tests of the protocols that only read the table.
     #[cfg(all(test, feature = "broadcast"))]
-    pub(crate) fn bury(&mut self, id: NodeId) {
+    pub(crate) fn mark_left(&mut self, id: NodeId) {
         if let Some(index) = self.find(id) {
             let record = self.record(index);
             self.update(index, &record, Status::Left);
@@ -327,7 +327,7 @@ impl<P: Peer> Table<P> {
     /// Records that a member knows this node's generation, because it responded to another protocol's request that
     /// carried the full identity.
     #[cfg(feature = "broadcast")]
-    pub(crate) fn has_answered(&mut self, index: MemberIndex) {
+    pub(crate) fn record_knows_me(&mut self, index: MemberIndex) {
         self.row_mut(index).knows_me = true;
     }
 

@@ -40,14 +40,14 @@ impl<P: Peer> Table<P> {
     }
 
     /// Whether this node has a zone, and the member is not in it.
-    pub(crate) fn is_abroad(&self, index: MemberIndex) -> bool {
+    pub(crate) fn is_in_remote_zone(&self, index: MemberIndex) -> bool {
         self.zone_hash(ME).is_some_and(|zone| self.zone_hash(index) != Some(zone))
     }
 
     /// Returns the other live members in this node's zone, if it has one. This scans the table.
     pub(crate) fn zone_members(&self) -> impl Iterator<Item = MemberIndex> {
         let live = if self.zone_hash(ME).is_some() { self.live() } else { &[] };
-        live.iter().map(|at| MemberIndex(*at)).filter(|index| *index != ME && !self.is_abroad(*index))
+        live.iter().map(|at| MemberIndex(*at)).filter(|index| *index != ME && !self.is_in_remote_zone(*index))
     }
 }
 

@@ -180,7 +180,7 @@ impl<P: Peer> Membership<P> {
         author: MemberIndex,
         claimed: PendingClaim,
     ) {
-        if !cx.config.keeps(Safeguard::Asking) {
+        if !cx.config.has_safeguard(Safeguard::Asking) {
             return self.apply_claim(cx, index, claimed);
         }
         // This node has already pinged the suspect enough times.

@@ -99,7 +99,13 @@ impl<P: Peer> Membership<P> {
                 Some(index) if cx.table.row(index).incarnation >= incarnation => {}
                 // The table is full of live members, so the record would be rejected.
                 None if cx.table.live().len() >= cx.config.membership.max_members => {}
-                _ if self.lazy.should_request(cx.stats, cx.now, cx.config.membership.sync_pause() / 2, name) => {
+                _ if self.lazy.should_request(
+                    cx.stats,
+                    cx.now,
+                    cx.config.membership.effective_sync_interval() / 2,
+                    name,
+                ) =>
+                {
                     missing.push(name);
                 }
                 _ => {}

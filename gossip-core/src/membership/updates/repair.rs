@@ -89,7 +89,7 @@ impl<P: Peer> Repair<P> {
     /// Schedules a comparison with a peer whose fingerprint differs. A short random delay lets updates that are still
     /// in flight arrive, and keeps both sides from starting simultaneously.
     pub(in crate::membership) fn mismatch(&mut self, cx: &mut Cx<'_, P>, peer: &P) {
-        let interval = cx.config.membership.sync_pause();
+        let interval = cx.config.membership.effective_sync_interval();
         let has_changed = core::mem::replace(&mut self.fingerprint, cx.table.fingerprint()) != self.fingerprint;
         if has_changed || cx.now.since(self.last) > backoff(interval * 2, MAX_DOUBLINGS, MAX_DOUBLINGS) {
             self.without_progress = 0;
@@ -121,7 +121,7 @@ impl<P: Peer> Repair<P> {
     /// `expected` members. This saves the contact from sending its whole table to every joiner.
     pub(in crate::membership) fn catch_up(&mut self, now: Instant, config: &MembershipConfig, expected: usize) {
         (self.expected, self.tries) = (expected, CATCH_UP_TRIES);
-        self.at = Some(now + config.sync_pause() / 4);
+        self.at = Some(now + config.effective_sync_interval() / 4);
     }
 
     fn is_catching_up(&self) -> bool {
@@ -170,7 +170,7 @@ impl<P: Peer> Repair<P> {
         self.last = now;
         self.tries = self.tries.saturating_sub(1);
         if self.tries > 0 && live + live / 8 < self.expected {
-            self.at = Some(now + config.sync_pause() / 4);
+            self.at = Some(now + config.effective_sync_interval() / 4);
             return Some(None);
         }
         self.tries = 0;

@@ -120,7 +120,7 @@ impl<P: Peer> Membership<P> {
 
     /// Handles a section of a packet that any member could have forged. Requests are answered, responses count if they
     /// prove that the request was received, and records and profiles count if their signatures are valid.
-    pub(crate) fn handle_unproved(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
+    pub(crate) fn handle_unauthenticated(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(_) => {
                 self.request_signature(cx, from);

@@ -14,7 +14,7 @@ use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex};
 use crate::peer::Peer;
-use crate::relay::{Arrival, Route, SMALL};
+use crate::relay::{Ingress, Route, SMALL};
 use crate::time::Instant;
 use crate::wire::relay::{Carried, Path};
 use crate::wire::{Packet, tag};
@@ -147,16 +147,18 @@ impl<P: Peer> Node<P> {
             return Disposition::Unchanged;
         }
         if let Some(row) = row.filter(|_| matches!(origin, Origin::Proved | Origin::Shared) && relay.is_none()) {
-            self.membership.notice_moved(cx, row, from);
+            self.membership.check_moved(cx, row, from);
         }
         let Some(row) = row.filter(|row| *row != ME && cx.table.live_row(*row).is_some() && origin != Origin::Old)
         else {
             return Disposition::Unchanged;
         };
         let advertised_addr = cx.table.row(row).addr.clone();
-        let told = packet.find(tag::VIA).and_then(|body| body.try_into().ok()).map(u32::from_be_bytes);
-        let is_known = advertised_addr == *from || told.is_some() || self.relay.is_bound(cx.table, row, from, lane);
-        let is_direct = advertised_addr == *from && told.is_none() && relay.is_none() && lane == Lane::Datagram;
+        let advertised_relay = packet.find(tag::VIA).and_then(|body| body.try_into().ok()).map(u32::from_be_bytes);
+        let is_known =
+            advertised_addr == *from || advertised_relay.is_some() || self.relay.is_bound(cx.table, row, from, lane);
+        let is_direct =
+            advertised_addr == *from && advertised_relay.is_none() && relay.is_none() && lane == Lane::Datagram;
         let disposition = if is_known { Disposition::From(advertised_addr) } else { Disposition::Unchanged };
         if origin == Origin::Shared {
             return disposition;
@@ -164,44 +166,44 @@ impl<P: Peer> Node<P> {
         let unsealed = (origin == Origin::Claimed).then_some(len as u32);
         let first = packet.find_any(&[tag::RELAY, tag::RELAYED, tag::PATH]);
         let path = first.filter(|(tag, _)| *tag == tag::PATH).and_then(|(_, body)| Path::read(body));
-        let arrival = Arrival { row, from, lane, relay, is_test: path.is_some(), told, unsealed };
+        let ingress = Ingress { row, from, lane, relay, is_probe: path.is_some(), advertised_relay, unsealed };
         if is_known || first.is_some() {
-            self.relay.arrived(cx, &arrival);
+            self.relay.learn_route(cx, &ingress);
         }
         match first {
             Some((tag::PATH, _)) => {
                 let Some(path) = path else { return Disposition::Consumed };
-                if self.relay.handle_path(cx, &mut self.membership, &arrival, &path) {
+                if self.relay.handle_path(cx, &mut self.membership, &ingress, &path) {
                     #[cfg(feature = "direct")]
                     self.direct.repeat_now(cx.now, cx.table.row(row).member.id);
                 }
             }
             Some((tag, body)) => {
-                let is_member = is_known || origin == Origin::Proved || self.relay.is_hidden(cx.table, row);
+                let is_member = is_known || origin == Origin::Proved || self.relay.is_behind_nat(cx.table, row);
                 // A packet may pass through only one relay.
                 let carried = Carried::read(body).filter(|_| is_member && relay.is_none());
                 let is_frame_in_pieces =
                     lane == Lane::Datagram && carried.as_ref().is_some_and(|it| it.lane == Lane::Stream);
                 if is_frame_in_pieces && cx.config.transport.stream.is_some() {
                     // The sender may be unable to connect to this node, even though this node can connect to it.
-                    self.relay.frame_detoured(cx, row);
+                    self.relay.record_frame_detour(cx, row);
                 }
                 self.handle_wrapped(now, row, tag, carried);
             }
             None if !is_known => {
                 if origin == Origin::Proved && lane == Lane::Datagram {
-                    self.relay.tell_address(cx, row, from);
+                    self.relay.send_observed_address(cx, row, from);
                 }
                 return disposition;
             }
             None => {
                 if is_direct {
-                    self.relay.heard_openly(row);
+                    self.relay.record_direct_datagram(row);
                 }
                 let is_ack = || packet.find_any(&[tag::ACK, tag::DIRECT_ACK]).is_some();
                 // An ack over the stream lane does not prove that datagrams arrive.
                 let is_on_usual_lane =
-                    || lane == Lane::Datagram || self.relay.leg(cx.table, cx.now, row, Lane::Datagram).1 == lane;
+                    || lane == Lane::Datagram || self.relay.direct_hop(cx.table, cx.now, row, Lane::Datagram).1 == lane;
                 if self.relay.awaits_answer(row) && is_ack() && is_on_usual_lane() {
                     self.relay.answered(cx.now, row, relay.is_some());
                 }

@@ -8,7 +8,7 @@ use crate::node::{Node, Transmit};
 use crate::path::size::SHORT;
 use crate::peer::Peer;
 use crate::protocol::Target;
-use crate::relay::{SMALL, Test, Way, Wrapper};
+use crate::relay::{Envelope, NextHop, PathProbe, SMALL};
 #[cfg(feature = "sealed")]
 use crate::seal::{SealClass, SealContext, TAG};
 use crate::time::Instant;
@@ -23,7 +23,7 @@ const PIECE_ENVELOPE: usize = ENVELOPE + 8;
 #[derive(Debug)]
 pub(in crate::node) struct Detour<P> {
     row: Option<MemberIndex>,
-    pub(in crate::node) way: Way<P>,
+    pub(in crate::node) next_hop: NextHop<P>,
     /// The body of the packet's `VIA` section, if it needs one.
     pub(in crate::node) via: Option<u32>,
 }
@@ -34,37 +34,41 @@ impl<P: Peer> Node<P> {
         let cx = &mut self.shared.cx(Instant::ZERO);
         let cached_row = to.row.filter(|row| cx.table.is_live_at(*row, &to.addr));
         let mut row = cached_row.or_else(|| cx.table.find_addr(&to.addr)).filter(|row| *row != ME && !is_join);
-        if let Some(other) = row.filter(|_| asks_profiles).and_then(|row| self.relay.informant(cx, row)) {
+        if let Some(other) = row.filter(|_| asks_profiles).and_then(|row| self.relay.profile_source(cx, row)) {
             (*to, row) = (Target::member(cx.table, other), Some(other));
         }
-        let way = match row {
-            _ if self.relay.is_joining_by_stream(&to.addr) => Way::At(to.addr.clone(), Lane::Stream),
-            Some(row) => self.relay.way(cx.table, cx.now, row, to.lane),
+        let next_hop = match row {
+            _ if self.relay.is_joining_by_stream(&to.addr) => NextHop::Direct(to.addr.clone(), Lane::Stream),
+            Some(row) => self.relay.next_hop(cx.table, cx.now, row, to.lane),
             None => return None,
         };
-        let is_datagram = matches!(way, Way::At(_, Lane::Datagram));
+        let is_datagram = matches!(next_hop, NextHop::Direct(_, Lane::Datagram));
         if let Some(row) = row.filter(|_| to.lane == Lane::Datagram && !is_datagram) {
-            self.relay.detoured(cx, row);
+            self.relay.record_detour(cx, row);
         }
-        if let Some(row) = row.filter(|_| to.lane == Lane::Stream && matches!(way, Way::Via(_))) {
-            self.relay.frame_detoured(cx, row);
+        if let Some(row) = row.filter(|_| to.lane == Lane::Stream && matches!(next_hop, NextHop::Relay(_))) {
+            self.relay.record_frame_detour(cx, row);
         }
         #[cfg(feature = "kv")]
-        if let Some(row) = row.filter(|row| way == Way::Via(*row)) {
+        if let Some(row) = row.filter(|row| next_hop == NextHop::Relay(*row)) {
             cx.table.stream_mut(row).in_pieces_at = Some(cx.now);
         }
         let via = self.relay.via(cx.table).filter(|_| row.is_some());
-        (via.is_some() || way != Way::At(to.addr.clone(), to.lane)).then_some(Detour { row, way, via })
+        (via.is_some() || next_hop != NextHop::Direct(to.addr.clone(), to.lane)).then_some(Detour {
+            row,
+            next_hop,
+            via,
+        })
     }
 
     /// Routes an encoded packet. Returns its destination if it can be sent immediately on `lane`, and otherwise queues
     /// it.
     pub(super) fn divert(&mut self, detour: Detour<P>, lane: Lane, packet: &[u8]) -> Option<P> {
-        match (detour.way, detour.row) {
-            (Way::At(addr, actual_lane), _) if actual_lane == lane => return Some(addr),
-            (Way::At(addr, actual_lane), _) => self.queue(addr, actual_lane, packet),
-            (Way::Via(relay), Some(row)) => self.send_via(row, relay, lane, packet),
-            (Way::Via(_), None) => (),
+        match (detour.next_hop, detour.row) {
+            (NextHop::Direct(addr, actual_lane), _) if actual_lane == lane => return Some(addr),
+            (NextHop::Direct(addr, actual_lane), _) => self.queue(addr, actual_lane, packet),
+            (NextHop::Relay(relay), Some(row)) => self.send_via(row, relay, lane, packet),
+            (NextHop::Relay(_), None) => (),
         }
         None
     }
@@ -87,25 +91,26 @@ impl<P: Peer> Node<P> {
         let now = self.shared.now;
         let wanted =
             if self.config().transport.stream.is_some() && !whole.avoids_streams { whole.lane } else { Lane::Datagram };
-        let (addr, lane) = self.relay.leg(&self.shared.table, now, hop, wanted);
+        let (addr, lane) = self.relay.direct_hop(&self.shared.table, now, hop, wanted);
         let is_narrow = lane == Lane::Datagram && self.shared.table.paths.sizes.is_narrow(now, &addr);
         let longest = if is_narrow { SHORT } else { self.config().longest(lane) };
         let total = whole.bytes.len();
         let count = if total + ENVELOPE <= longest { 1 } else { total.div_ceil(longest - PIECE_ENVELOPE) };
         // Equal sizes avoid a tiny last fragment.
         let step = total.div_ceil(count);
-        self.relay.pieces = self.relay.pieces.wrapping_add(u16::from(count > 1));
+        self.relay.fragmented_packet_id = self.relay.fragmented_packet_id.wrapping_add(u16::from(count > 1));
         let Carried { other, lane: inner_lane, avoids_streams, .. } = whole;
         let is_own_frame =
             inner_lane == Lane::Stream && (tag == tag::RELAY || other == self.shared.table.row(ME).short());
         let mut outer = core::mem::take(&mut self.relay.outer);
         for (at, bytes) in whole.bytes.chunks(step).enumerate() {
-            let piece = (count > 1).then_some(Piece { number: self.relay.pieces, total, offset: at * step });
+            let piece =
+                (count > 1).then_some(Piece { number: self.relay.fragmented_packet_id, total, offset: at * step });
             let section = Carried { other, lane: inner_lane, avoids_streams, piece, bytes: &[] };
             if can_wait && lane == Lane::Datagram {
                 let hop = (hop, self.shared.table.row(hop).short());
-                let wrapper = Wrapper { to: addr.clone(), hop, tag, section, is_own_frame };
-                self.shared.stats.relay_queue_full += u64::from(!self.relay.queue_patient(now, wrapper, bytes));
+                let envelope = Envelope { to: addr.clone(), hop, tag, section, is_own_frame };
+                self.shared.stats.relay_queue_full += u64::from(!self.relay.queue_deferred(now, envelope, bytes));
                 continue;
             }
             let buf = scratch_prefix(&mut outer, bytes.len() + PIECE_ENVELOPE + 4);
@@ -124,8 +129,8 @@ impl<P: Peer> Node<P> {
     fn wrap_deferred(&mut self, buf: &mut [u8]) -> Option<(P, usize)> {
         let (mut bytes, mut packet) = (core::mem::take(&mut self.relay.outer), None);
         while packet.is_none() {
-            let Some(wrapper) = self.relay.pop_patient(self.shared.now, &mut bytes) else { break };
-            let Wrapper { to, hop: (hop, name), tag, section, .. } = wrapper;
+            let Some(envelope) = self.relay.pop_deferred(self.shared.now, &mut bytes) else { break };
+            let Envelope { to, hop: (hop, name), tag, section, .. } = envelope;
             if self.shared.table.live_row(hop).is_some_and(|row| row.short() == name) {
                 let carried = Carried { bytes: &bytes, ..section };
                 packet = self.wrap(hop, Lane::Datagram, tag, carried, buf).map(|len| (to, len));
@@ -181,11 +186,13 @@ impl<P: Peer> Node<P> {
         fill(packet, &|packet| packet.finish(&shared.hashes))
     }
 
-    fn send_test(&mut self, Test { row, way, path, max_len }: Test<P>) {
+    fn send_probe(&mut self, PathProbe { row, next_hop, path, max_len }: PathProbe<P>) {
         let is_live = |row| self.shared.table.live_row(row).is_some();
-        let (lane, via) = match way {
-            Way::At(_, lane) if is_live(row) => (lane, None),
-            Way::Via(relay) if is_live(row) && is_live(relay) => (Lane::Datagram, self.relay.via(&self.shared.table)),
+        let (lane, via) = match next_hop {
+            NextHop::Direct(_, lane) if is_live(row) => (lane, None),
+            NextHop::Relay(relay) if is_live(row) && is_live(relay) => {
+                (Lane::Datagram, self.relay.via(&self.shared.table))
+            }
             _ => return,
         };
         let write = |packet: &mut Writer<'_>| {
@@ -194,9 +201,9 @@ impl<P: Peer> Node<P> {
         };
         let (mut buf, limit) = (core::mem::take(&mut self.relay.inner), max_len.map_or(SHORT, |max| max as usize));
         if let Some(len) = self.write_relay_packet(row, lane, scratch_prefix(&mut buf, limit.min(SHORT)), &write) {
-            match way {
-                Way::At(addr, lane) => self.queue(addr, lane, &buf[..len]),
-                Way::Via(relay) => self.send_via(row, relay, lane, &buf[..len]),
+            match next_hop {
+                NextHop::Direct(addr, lane) => self.queue(addr, lane, &buf[..len]),
+                NextHop::Relay(relay) => self.send_via(row, relay, lane, &buf[..len]),
             }
         }
         self.relay.inner = buf;
@@ -212,11 +219,11 @@ impl<P: Peer> Node<P> {
     /// unless it `is_idle`. Small ones alternate with its probes, so that a busy relay does not appear to be down.
     pub(super) fn poll_queued(&mut self, lane: Lane, buf: &mut [u8], is_idle: bool) -> Option<Transmit<P>> {
         let is_transport_full = self.is_transport_full();
-        while let Some(test) = self.relay.tests.pop_front() {
-            if is_transport_full && matches!(test.way, Way::Via(_)) {
+        while let Some(probe) = self.relay.probes.pop_front() {
+            if is_transport_full && matches!(probe.next_hop, NextHop::Relay(_)) {
                 self.shared.stats.dropped_intents += 1;
             } else {
-                self.send_test(test);
+                self.send_probe(probe);
             }
         }
         let has_room = self.may_send_non_urgent();

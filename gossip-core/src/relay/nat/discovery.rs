@@ -11,7 +11,7 @@ use crate::membership::{ME, MemberIndex, Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::relay::advert::RELAYS;
-use crate::relay::route::{Way, advert};
+use crate::relay::route::{NextHop, advert};
 use crate::relay::{Relay, move_to_front};
 use crate::time::Instant;
 use crate::wire::relay::flag;
@@ -34,7 +34,7 @@ impl<P: Peer> Relay<P> {
         if hidden && self.nat.relays.is_empty() {
             // A node that has lost its relays rejoins in every round. Do not restart discovery, or it would never reach
             // the rounds that try connections.
-            let open = self.nat.discovery.filter(|_| self.nat.is_hidden);
+            let open = self.nat.discovery.filter(|_| self.nat.is_behind_nat);
             (self.nat.discovery, self.nat.trigger) = (open.or(Some((0, cx.now))), Some(row));
             self.wake(cx.now);
         }
@@ -43,7 +43,7 @@ impl<P: Peer> Relay<P> {
     /// Probes random members, whose echoes report this node's observed address. The unresponsive members cannot report
     /// it if they are behind NAT too.
     pub(in crate::relay) fn request_observed_address(&mut self, cx: &mut Cx<'_, P>) {
-        if self.nat.is_hidden || self.lossy_rounds(cx) > 0 || cx.now < self.budget.asked_for_address + CHECK_PAUSE {
+        if self.nat.is_behind_nat || self.lossy_rounds(cx) > 0 || cx.now < self.budget.asked_for_address + CHECK_PAUSE {
             return;
         }
         self.budget.asked_for_address = cx.now;
@@ -66,7 +66,7 @@ impl<P: Peer> Relay<P> {
     /// exponential backoff to find closer ones.
     pub(super) fn run_discovery(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, round: u32) {
         let nat = &mut self.nat;
-        if !nat.is_hidden && round >= MAX_FIRST_ROUNDS {
+        if !nat.is_behind_nat && round >= MAX_FIRST_ROUNDS {
             return self.stop_discovery(cx.now);
         }
         let (is_lost, step) = (nat.relays.is_empty(), cx.config.membership.probe_timeout / 2);
@@ -80,7 +80,7 @@ impl<P: Peer> Relay<P> {
         };
         nat.discovery = Some((round + 1, cx.now + (step * factor).min(Duration::from_secs(longest))));
         let mut candidates: Vec<MemberIndex> = nat.trigger.into_iter().collect();
-        if nat.is_hidden || round >= TRIGGER_ONLY_ROUNDS {
+        if nat.is_behind_nat || round >= TRIGGER_ONLY_ROUNDS {
             let table = &*cx.table;
             candidates.extend(nat.former.iter().filter_map(|(id, _)| table.find(*id)));
             let contacts = table.signals.contacts.iter().filter_map(|(id, _)| table.find(*id));
@@ -88,7 +88,7 @@ impl<P: Peer> Relay<P> {
             // In a cloud, all members may be behind NAT and still be reachable at their observed addresses.
             let takes_hidden = good < RELAYS && round % 2 == 1;
             let is_observed = |row| advert(table, row).is_some_and(|advert| advert.observed::<P>().is_some());
-            let is_open = |row| !self.is_hidden(table, row) || takes_hidden && is_observed(row);
+            let is_open = |row| !self.is_behind_nat(table, row) || takes_hidden && is_observed(row);
             let fits = |row| table.row(row).status == Status::Alive && is_open(row);
             candidates.extend(table.sample(cx.rng, CANDIDATES, fits));
         }
@@ -101,10 +101,10 @@ impl<P: Peer> Relay<P> {
             // If datagrams reach some members, only the member that triggered discovery can show that they do not reach
             // all.
             let is_needed =
-                !self.nat.is_seen_at_own_address || self.nat.trigger == Some(row) && !self.is_hidden(cx.table, row);
+                !self.nat.is_seen_at_own_address || self.nat.trigger == Some(row) && !self.is_behind_nat(cx.table, row);
             if by_stream && is_needed && cx.config.transport.stream.is_some() {
                 let addr = Self::external_address(cx, row);
-                self.probe(cx, row, Way::At(addr, Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
+                self.probe(cx, row, NextHop::Direct(addr, Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
             }
         }
         match &self.nat.former {
@@ -116,7 +116,7 @@ impl<P: Peer> Relay<P> {
 
     /// Ends discovery, because this node is reachable at its advertised address or has found no relay.
     pub(super) fn stop_discovery(&mut self, now: Instant) {
-        let publish_at = self.nat.is_hidden.then_some(now);
+        let publish_at = self.nat.is_behind_nat.then_some(now);
         self.nat = Nat { no_discovery_until: now + DISCOVERY_PAUSE, publish_at, ..Nat::new() };
         self.wake(now);
     }

@@ -10,7 +10,7 @@ use core::time::Duration;
 use gossip_collections::sort_by_key;
 
 use super::advert::{Advert, RELAYS};
-use super::route::{Arrival, Way};
+use super::route::{Ingress, NextHop};
 use super::{Relay, move_to_front};
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
@@ -53,7 +53,7 @@ pub(super) struct Nat<P> {
     /// Discovery of a first relay does not start before this time.
     no_discovery_until: Instant,
     /// Whether this node has had a relay since it was last observed at its advertised address.
-    is_hidden: bool,
+    is_behind_nat: bool,
     is_stream_only: bool,
     /// Whether a member has responded to datagrams during this discovery, and observed this node at its advertised
     /// address.
@@ -77,7 +77,7 @@ struct OwnRelay<P> {
     /// Whether the relay is the contact, which many members share.
     is_contact: bool,
     /// Whether the relay is itself behind NAT, and may accept packets only from addresses that it has sent to.
-    is_hidden: bool,
+    is_behind_nat: bool,
     /// Whether the relay has accepted a connection. If so, it is reachable by unknown peers, and members without UDP
     /// can use it.
     has_stream: bool,
@@ -106,7 +106,7 @@ impl<P> OwnRelay<P> {
     }
 
     fn reachability(&self) -> Reachability {
-        match (self.has_stream, self.is_hidden) {
+        match (self.has_stream, self.is_behind_nat) {
             (true, _) => Reachability::Connections,
             (false, false) => Reachability::Datagrams,
             (false, true) => Reachability::BehindNat,
@@ -122,7 +122,7 @@ impl<P: Peer> Nat<P> {
             discovery: None,
             trigger: None,
             no_discovery_until: Instant::ZERO,
-            is_hidden: false,
+            is_behind_nat: false,
             is_stream_only: false,
             is_seen_at_own_address: false,
             moved_from: None,
@@ -130,8 +130,8 @@ impl<P: Peer> Nat<P> {
         }
     }
 
-    pub(super) fn is_hidden(&self) -> bool {
-        self.is_hidden
+    pub(super) fn is_behind_nat(&self) -> bool {
+        self.is_behind_nat
     }
 
     /// Whether this node is unreachable at its advertised address. It is reachable if even the relays that observe
@@ -139,7 +139,7 @@ impl<P: Peer> Nat<P> {
     /// a load balancer.
     pub(super) fn needs_relays(&self) -> bool {
         let is_reached = !self.relays.is_empty() && self.relays.iter().all(|relay| relay.reaches_own_address);
-        self.is_hidden && (!is_reached || self.moved_from.is_some() || self.is_stream_only)
+        self.is_behind_nat && (!is_reached || self.moved_from.is_some() || self.is_stream_only)
     }
 
     /// Records that a member's probe has arrived at this node's advertised address.
@@ -209,7 +209,7 @@ impl<P: Peer> Relay<P> {
     /// Returns the body of the VIA section if this node is reached through relays: the best relay's short name, or 0.
     pub(crate) fn via(&self, table: &Table<P>) -> Option<u32> {
         let first = || self.nat.best().find(|relay| table.live_row(*relay).is_some());
-        self.nat.is_hidden.then(|| first().map_or(0, |relay| table.row(relay).short()))
+        self.nat.is_behind_nat.then(|| first().map_or(0, |relay| table.row(relay).short()))
     }
 
     /// Probes the relays as soon as possible, because one may have failed or this node's address may have changed.
@@ -238,7 +238,7 @@ impl<P: Peer> Relay<P> {
         sort_by_key(&mut nat.relays, OwnRelay::rank);
         nat.relays.iter_mut().take(RELAYS).for_each(|relay| relay.wanted = cx.now);
         let is_lost = nat.relays.is_empty() && nat.discovery.is_some_and(|(round, _)| round >= DATAGRAM_ROUNDS);
-        let lacks_datagrams = nat.is_stream_only || nat.is_hidden && is_lost;
+        let lacks_datagrams = nat.is_stream_only || nat.is_behind_nat && is_lost;
         cx.table.paths.connectivity.observe(if lacks_datagrams {
             Observation::DatagramsFail
         } else {
@@ -285,27 +285,27 @@ impl<P: Peer> Relay<P> {
         if keeps_stream {
             relay.stream_due = cx.now + STREAM_KEEPALIVE;
         }
-        let (mut addr, lane) = self.leg(cx.table, cx.now, row, Lane::Datagram);
+        let (mut addr, lane) = self.direct_hop(cx.table, cx.now, row, Lane::Datagram);
         if self.nat.is_stream_only {
             if !has_stream {
                 // A relay behind NAT accepts no connections at its advertised address.
                 addr = self.nat.relays[at].addr.clone();
             }
-            self.probe(cx, row, Way::At(addr.clone(), Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
+            self.probe(cx, row, NextHop::Direct(addr.clone(), Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
         } else if keeps_stream && lane == Lane::Datagram {
-            self.probe(cx, row, Way::At(addr.clone(), Lane::Stream), 0);
+            self.probe(cx, row, NextHop::Direct(addr.clone(), Lane::Stream), 0);
         }
         if !self.nat.is_stream_only || at == 0 && is_first_try {
-            self.probe(cx, row, Way::At(addr, Lane::Datagram), flag::KEEP);
+            self.probe(cx, row, NextHop::Direct(addr, Lane::Datagram), flag::KEEP);
         }
     }
 
     /// Handles an echo from one of this node's relays or from a candidate.
-    pub(super) fn handle_relay_echo(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>, path: &Path<P>) {
-        let Arrival { row, from, lane, .. } = *arrival;
+    pub(super) fn handle_relay_echo(&mut self, cx: &mut Cx<'_, P>, ingress: &Ingress<'_, P>, path: &Path<P>) {
+        let Ingress { row, from, lane, .. } = *ingress;
         let (now, asked) = (cx.now, self.routes_mut(cx, row).asked);
         let member = cx.table.row(row).member;
-        let is_hidden = self.is_hidden(cx.table, row) && cx.table.signals.contact_address(member.id).is_none();
+        let is_behind_nat = self.is_behind_nat(cx.table, row) && cx.table.signals.contact_address(member.id).is_none();
         let nat = &mut self.nat;
         if nat.discovery.is_none() || lane == Lane::Stream && !nat.is_stream_only && !nat.relays.is_empty() {
             return;
@@ -317,7 +317,7 @@ impl<P: Peer> Relay<P> {
             let is_former = nat.former.iter().any(|(id, _)| *id == member.id);
             let counts = nat.has(row) || nat.trigger == Some(row) || is_former;
             nat.relays.retain(|relay| relay.row != row && !was_stream_only);
-            nat.is_seen_at_own_address = !nat.is_hidden;
+            nat.is_seen_at_own_address = !nat.is_behind_nat;
             if nat.relays.is_empty() && (counts || was_stream_only) {
                 self.stop_discovery(now);
             }
@@ -335,7 +335,7 @@ impl<P: Peer> Relay<P> {
             }
             (relay.observed_addr, relay.serves, relay.misses, relay.due) =
                 (path.addr.clone(), serves, 0, now + KEEPALIVE);
-            relay.is_hidden = is_hidden;
+            relay.is_behind_nat = is_behind_nat;
         } else {
             let candidate = OwnRelay {
                 row,
@@ -345,7 +345,7 @@ impl<P: Peer> Relay<P> {
                 rtt,
                 serves,
                 is_contact: nat.trigger == Some(row),
-                is_hidden,
+                is_behind_nat,
                 has_stream: lane == Lane::Stream,
                 reaches_own_address: false,
                 misses: 0,
@@ -359,7 +359,7 @@ impl<P: Peer> Relay<P> {
             }
             nat.relays.push(candidate);
             nat.is_seen_at_own_address = false;
-            if !core::mem::replace(&mut nat.is_hidden, true) {
+            if !core::mem::replace(&mut nat.is_behind_nat, true) {
                 nat.discovery = Some((0, now + cx.config.membership.gossip_interval));
             }
         }
@@ -377,7 +377,7 @@ impl<P: Peer> Relay<P> {
     /// member would receive the update.
     fn publish(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>) {
         let nat = &mut self.nat;
-        if nat.is_hidden && nat.relays.is_empty() {
+        if nat.is_behind_nat && nat.relays.is_empty() {
             return;
         }
         // Different private networks reuse the same addresses, but the protocols require unique ones. On a conflict,

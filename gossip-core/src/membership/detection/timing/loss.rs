@@ -51,7 +51,7 @@ impl Loss {
     /// Whether enough consecutive pings have failed to suggest that several members are down. If the loss rate is low,
     /// one is enough.
     #[cfg(feature = "broadcast")]
-    pub(crate) fn is_sign(self) -> bool {
+    pub(crate) fn suggests_failures(self) -> bool {
         u32::from(self.streak) >= if self.is_low() { 1 } else { self.significant_streak() / 2 }
     }
 

@@ -22,7 +22,7 @@ impl<P: Peer> Membership<P> {
         let until = cx.now + grace;
         self.promises.postpone(until);
         self.checks.forget_unanswered();
-        cx.table.signals.raise(Signal::Slept(due));
+        cx.table.signals.raise(Signal::Stalled(due));
 
         let mut postponed: SmallVec<[MemberIndex; 8]> = SmallVec::new();
         for check in self.checks.iter_mut() {

@@ -11,29 +11,32 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 
 /// A bitset with one bit per handoff target.
-pub(crate) type HeirSet = u16;
+pub(crate) type TargetSet = u16;
 
-const MAX_HEIRS: usize = HeirSet::BITS as usize;
+const MAX_TARGETS: usize = TargetSet::BITS as usize;
 
 #[derive(Debug, Default)]
-pub(crate) struct Heirs(Vec<(MemberIndex, Identity)>);
+pub(crate) struct HandoffTargets(Vec<(MemberIndex, Identity)>);
 
-impl Heirs {
+impl HandoffTargets {
     /// Adds random live members until the list is full.
     pub(crate) fn fill<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
         let is_new = |row| !self.0.contains(&(row, cx.table.row(row).member));
-        let rows = cx.table.sample(cx.rng, MAX_HEIRS - self.0.len(), is_new);
+        let rows = cx.table.sample(cx.rng, MAX_TARGETS - self.0.len(), is_new);
         self.0.extend(rows.into_iter().map(|row| (row, cx.table.row(row).member)));
     }
 
     /// Returns the bit and address of each target that is still live.
-    pub(crate) fn live<'a, P: Peer>(&'a self, table: &'a Table<P>) -> impl Iterator<Item = (HeirSet, Target<P>)> + 'a {
+    pub(crate) fn live<'a, P: Peer>(
+        &'a self,
+        table: &'a Table<P>,
+    ) -> impl Iterator<Item = (TargetSet, Target<P>)> + 'a {
         let live = self.0.iter().enumerate().filter(|(_, (row, member))| table.is_member(*row, *member));
         live.map(|(at, (row, _))| (1 << at, Target::member(table, *row)))
     }
 
     /// Returns the sender's bit if it is a handoff target.
-    pub(crate) fn find<P: Peer>(&self, from: &Source<'_, P>) -> Option<HeirSet> {
+    pub(crate) fn find<P: Peer>(&self, from: &Source<'_, P>) -> Option<TargetSet> {
         let at = self.0.iter().position(|(_, member)| *member == from.sender)?;
         from.is_known().then_some(1 << at)
     }
