@@ -134,7 +134,7 @@ impl<P: Peer> Contact<P> {
             let is_own = Some(&address.addr) == public_address;
             if let Some(entry) = node.membership().address_book.get(&address.addr) {
                 address.missing_since = entry.missing_since().filter(|_| !is_own);
-                self.met |= is_own || entry.was_met();
+                self.met |= is_own || entry.was_seen();
             }
         }
     }

@@ -90,7 +90,7 @@ impl Purpose {
         use membership::Intent;
         match self {
             Self::Membership(Intent::WhoAreYou) => SealClass::IdentityRequest,
-            Self::Membership(Intent::Ping { .. } | Intent::AskNamesake(_) | Intent::PingAnyGeneration(_)) => {
+            Self::Membership(Intent::Ping { .. } | Intent::ConflictProbe(_) | Intent::PingAnyGeneration(_)) => {
                 SealClass::LivenessQuery
             }
             Self::Membership(Intent::Join { cookie: 0 }) => SealClass::FirstJoinRequest,

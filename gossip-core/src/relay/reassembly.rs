@@ -12,8 +12,7 @@ use crate::wire::relay::Piece;
 
 /// One relay may carry the fragments of all senders, so it can use the whole limit. [`MIN_FRAGMENT`] bounds the number
 /// of fragments.
-const LIMITS: ReassemblyLimits =
-    ReassemblyLimits { messages: 32, messages_per_sender: 32, fragmented_packet_id: usize::MAX };
+const LIMITS: ReassemblyLimits = ReassemblyLimits { messages: 32, messages_per_sender: 32, pieces: usize::MAX };
 /// Time after which an incomplete packet is dropped.
 const LIFETIME: Duration = Duration::from_secs(5);
 /// Minimum length of every fragment except the last.
