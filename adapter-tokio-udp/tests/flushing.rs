@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use gossip_adapter_tokio_udp::testing::Network;
-use gossip_adapter_tokio_udp::{Class, Config, Options, Scope, UdpNode, Unconfirmed};
-use tokio::time::{Instant, sleep};
+use gossip_adapter_tokio_udp::{Class, Config, Options, Scope, UdpNode};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::instrument::WithSubscriber as _;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -178,7 +178,7 @@ async fn flush_keeps_working_while_members_come_and_go() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn flush_fails_when_the_node_is_aborted_or_replaced() {
+async fn flush_fails_when_the_node_is_aborted() {
     let net = Network::new(1);
     let _a = start(&net, "a").await;
     let b = join(&net, "b", "a").await;
@@ -187,14 +187,20 @@ async fn flush_fails_when_the_node_is_aborted_or_replaced() {
     net.partition(&["b"]);
     let (flushed, ()) = tokio::join!(handle.flush(Duration::MAX), b.abort());
     assert_eq!(flushed.map_err(|left| left.writes), Err(1));
+}
 
-    let old = join(&net, "old", "a").await;
+#[tokio::test(start_paused = true)]
+async fn a_replaced_node_reports_its_unconfirmed_writes() {
+    let net = Network::new(1);
+    let old = start(&net, "old").await;
+    old.handle().set_contacts(["nobody"]);
     write(&old, b"key");
+
     let mut options = Options::named("old", Config::lan());
     options.name = Some("new".into());
     let new = net.bind(options).await.unwrap();
-    new.handle().set_contacts(["a"]);
-    old.handle().closed().await;
-    assert_ne!(old.handle().flush(SECOND).await, Ok(()));
-    assert_ne!(old.handle().unconfirmed(), Unconfirmed::default());
+    new.handle().set_contacts(["old"]);
+    timeout(60 * SECOND, old.handle().closed()).await.unwrap();
+
+    assert!(shutdown_warnings(old).await.contains("1 write(s)"));
 }

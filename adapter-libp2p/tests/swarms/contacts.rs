@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use futures_util::StreamExt as _;
-use gossip_adapter_libp2p::Behaviour;
+use gossip_adapter_libp2p::{Behaviour, Scope};
 use gossip_conformance::timeouts::LIMIT;
 use libp2p::core::transport::{DialOpts, ListenerId, MemoryTransport, TransportEvent};
 use libp2p::core::upgrade::Version;
@@ -121,4 +121,16 @@ async fn a_member_keeps_its_circuit_through_a_relay_that_is_its_contact() {
     }
     run(member);
     until(&hub, "the join", |cluster| live(cluster) == 2).await;
+}
+
+#[tokio::test]
+async fn a_leave_delivers_writes_to_a_contact_that_is_still_being_dialled() {
+    let [seed_address, own] = [(); 2].map(|()| Settings::default().address);
+    let seed = run(swarm(&seed_address, Vec::new()));
+    let script = run(swarm(&own, vec![seed_address]));
+
+    script.set_contacts([NAME]);
+    script.set(Scope::Shared, b"key", b"value").unwrap();
+    within("the script leaves", script.leave()).await;
+    assert!(seed.get(Scope::Shared, b"key").is_some());
 }
