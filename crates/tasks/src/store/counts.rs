@@ -26,7 +26,7 @@ pub struct StateCounts {
 
 /// The counts of one log. A skill without records has no entry.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Counts(BTreeMap<Skill, StateCounts>);
+pub(crate) struct Counts(BTreeMap<Skill, StateCounts>);
 
 impl Counts {
     pub(super) fn update(&mut self, op: IndexOp, record: &Record) {
