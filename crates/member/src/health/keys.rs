@@ -34,7 +34,7 @@ fn has_many_deleted_counters<P: Peer>(node: &Node<P>) -> bool {
     node.kv().deleted_counters() * KEYS_PER_DELETED_COUNTER >= used_keys(node).max(1)
 }
 
-fn way_back<P: Peer>(node: &Node<P>, usual: &'static str) -> &'static str {
+fn advice<P: Peer>(node: &Node<P>, usual: &'static str) -> &'static str {
     if has_many_deleted_counters(node) { FREE_COUNTERS } else { usual }
 }
 
