@@ -9,8 +9,8 @@ use super::relayed::{Disposition, Origin, Received, RelayHooks};
 use super::{Node, Proof};
 use crate::protocol::Source;
 use crate::wire::relay::Carried;
-use crate::wire::{ClusterKey, Packet, Writer, tag};
-use crate::{Config, Identity, Instant, Keyring, Lane, NodeId};
+use crate::wire::{ClusterKey, Packet, Writer, section_sizes, tag};
+use crate::{Config, Identity, Instant, KeyPair, Keyring, Lane, NodeId, Roster};
 
 const NOW: Instant = Instant::ZERO;
 const MEMBER: u64 = 2;
@@ -165,5 +165,52 @@ fn a_forgeable_or_replayed_packet_is_not_relayed() {
         let disposition = (RelayHooks::ALL.receive)(&mut node, NOW + core::time::Duration::from_secs(1), &received);
         assert_eq!(matches!(disposition, Disposition::Consumed), is_relayed, "{proof:?}");
         assert_eq!(node.stats().relay_forwarded, u64::from(is_relayed), "{proof:?}");
+    }
+}
+
+#[test]
+fn a_forgeable_ping_from_a_down_member_gets_its_verdict_by_datagram() {
+    for lane in [Lane::Datagram, Lane::Stream] {
+        let mut config = Config::lan();
+        config.transport.stream = Some(crate::config::TransportConfig::FRAME);
+        // Without a keyring, the test can read the node's packets.
+        let mut node = Node::new(identity(1), 1, config, [1; 32], NOW).unwrap();
+        node.assume(NOW, [MEMBER, OTHER_MEMBER].map(|addr| (identity(addr), addr)).into_iter());
+        let mut buf = alloc::vec![0; crate::config::TransportConfig::FRAME];
+        let mut now = NOW;
+        while now.since(NOW).as_secs() < 60 {
+            now = node.poll_timeout().unwrap();
+            node.handle_timeout(now);
+            while [Lane::Datagram, Lane::Stream].iter().any(|lane| node.poll_transmit(now, *lane, &mut buf).is_some()) {
+            }
+        }
+        assert_eq!(node.members().live(), 1);
+
+        let source = Source { lane, ..source(&node, MEMBER, &MEMBER, Proof::Shared) };
+        let bytes = encode(tag::PING, &[0; 10]);
+        for section in decode(&bytes).raw_sections(source.sender.id) {
+            node.dispatch(now, &source, Proof::Shared, Trust::SharedKey, section);
+        }
+        let mut tags = Vec::new();
+        while let Some(sent) = node.poll_transmit(now, Lane::Datagram, &mut buf) {
+            tags.extend(section_sizes(&buf[..sent.len]).map(|(tag, _)| tag));
+        }
+        assert!(tags.contains(&tag::UPDATES), "{lane:?}: {tags:?}");
+    }
+}
+
+#[test]
+fn a_forgeable_response_does_not_prove_that_a_member_knows_the_short_name() {
+    for (proof, trust, expected) in [(Proof::Shared, Trust::SharedKey, false), (Proof::Own, Trust::Member, true)] {
+        let key = KeyPair::new(&[1; 32]);
+        let mut node = Node::new(Identity::new(key.id(), 1), 1, Config::lan(), [1; 32], NOW).unwrap();
+        node.assume(NOW, [(identity(MEMBER), MEMBER)].into_iter());
+        node.set_key_pair(NOW, key, Roster::parse("unsigned").unwrap()).unwrap();
+        node.join(NOW, MEMBER).unwrap();
+        is_ignored(&mut node, Proof::Own, Trust::Member, tag::WHO_ARE_YOU, &[]);
+
+        is_ignored(&mut node, proof, trust, tag::WELCOME, &[2, 1]);
+        let row = node.shared.table.find(identity(MEMBER).id).unwrap();
+        assert_eq!(node.shared.table.row(row).knows_me(), expected, "{proof:?}");
     }
 }

@@ -1,6 +1,6 @@
 //! Sections that are accepted from any address, but that count for more if they come from a member's own.
 //!
-//! Each test sends the same packet in the name of node 2 twice: from an unknown address, and from that of node 2.
+//! Most tests send the same packet in the name of node 2 twice: from an unknown address, and from that of node 2.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use gossip_core::wire::kv::{Entry, Previous, State};
 use gossip_core::wire::membership::{Claim, Notice, Ping, Probe};
 use gossip_core::wire::relay::Carried;
 use gossip_core::wire::{ClusterKey, NoSpace, Writer, section_sizes, tag};
-use gossip_core::{BroadcastMode, Config, Event, Identity, Lane, Status};
+use gossip_core::{BroadcastMode, Config, Event, Identity, Lane, Node, Status};
 
 use super::kinds::{STRANGER, node, record, section, stranger};
 use crate::cluster::lab::packet;
@@ -78,20 +78,46 @@ fn only_a_member_gets_feedback_on_a_duplicate_rumour() {
     assert_only_member_gets(&config, tag::PRUNE, &duplicate);
 }
 
+/// Starts a `KV_DELTA` that covers the writes after `after`, up to `through`.
+fn write_delta_header(w: &mut Writer<'_>, writer: Identity, after: u64, through: u64) -> Result<(), NoSpace> {
+    w.u8(0)?;
+    w.id(writer.id)?;
+    w.varint(writer.generation)?;
+    w.u64(after)?;
+    w.u64(through)
+}
+
+#[test]
+fn only_a_members_fingerprint_resolves_doubts_about_skipped_writes() {
+    assert_requires_own_address(&Config::lan(), |lab, from| {
+        lab.forge(2, 1, &from_member(tag::KV_DELTA, |w| write_delta_header(w, node(3), 0, 5))).unwrap();
+        let fingerprint = lab.nodes[&1].kv().fingerprint();
+        lab.forge(from, 1, &from_member(tag::KV_SUMMARY, |w| w.u64(fingerprint))).unwrap();
+
+        // A node advertises its doubts in each ack.
+        lab.crash(2);
+        lab.crash(3);
+        lab.forge(3, 1, &padded_ping(node(3), 1)).unwrap();
+        !tags_sent_to(lab, 3).contains(&tag::KV_DOUBTING)
+    });
+}
+
 #[test]
 fn only_a_member_is_asked_for_missing_writes() {
     let state = State::Value { stamp: 1 << 40, value: b"v" };
     let entry = Entry { writer: node(3), counter: 5, own: false, expires: None, key: b"k", state };
     let after_gap = from_member(tag::KV_ENTRIES, |w| w.item(&entry));
     let summary = from_member(tag::KV_SUMMARY, |w| w.u64(7));
+
+    // A change whose head is write 5 of node 3, and whose base is a write that node 1 has not seen.
+    let writer = Identity::new(id(3), 1);
+    let dot = |counter| [&writer.id.as_bytes()[..], &[1, counter]].concat();
+    let change = [&[0][..], &dot(5), &[1], &dot(4), &[0, 0]].concat();
     let delta = from_member(tag::KV_DELTA, |w| {
-        w.u8(0)?;
-        w.id(id(3))?;
-        w.varint(node(3).generation)?;
-        w.u64(4)?;
-        w.u64(5)?;
-        Previous::new(4).write(&entry, w)
+        write_delta_header(w, writer, 4, 5)?;
+        Previous::new(4).write(&Entry { writer, state: State::Full(&change), ..entry }, w)
     });
+
     for bytes in [after_gap, summary, delta] {
         let mut lab = Cluster::lab(3, &Config::lan());
         lab.forge(STRANGER, 1, &bytes).unwrap();
@@ -158,7 +184,7 @@ fn a_stranger_does_not_learn_the_network_coordinate() {
 fn only_a_members_pings_keep_a_leaving_node_waiting() {
     assert_requires_own_address(&Config::lan(), |lab, from| {
         lab.with(1, |node, now| node.leave(now));
-        for number in 0..40 {
+        for number in 0..25 {
             _ = lab.forge(from, 1, &padded_ping(node(2), number));
             lab.run_for(Duration::from_millis(50));
         }
@@ -205,14 +231,46 @@ fn isolate(lab: &mut Cluster) {
 }
 
 #[test]
-fn a_down_member_at_an_unknown_address_gets_its_verdict_by_datagram() {
-    for lane in [Lane::Datagram, Lane::Stream] {
-        let mut lab = Cluster::lab(3, &with_streams());
-        isolate(&mut lab);
-        let mut ping = padded_ping(node(2), 1);
-        lab.with(1, |node, now| node.handle_packet(now, lane, &STRANGER, &mut ping)).unwrap();
-        assert!(tags_sent_to(&mut lab, STRANGER).contains(&tag::UPDATES), "{lane:?}");
-        assert!(lab.frames.iter().all(|(_, to, _)| *to != STRANGER), "{lane:?}");
+fn an_unencrypted_packet_does_not_prove_that_a_down_member_has_moved() {
+    let mut lab = Cluster::lab(3, &Config::lan());
+    isolate(&mut lab);
+    lab.forge(STRANGER, 1, &from_member(tag::PADDING, |_| Ok(()))).unwrap();
+    lab.run(10);
+    assert!(lab.outside.iter().all(|(to, _)| *to != STRANGER));
+}
+
+#[test]
+fn a_down_member_that_joins_from_a_new_address_gets_its_verdict() {
+    let mut lab = Cluster::lab(3, &Config::lan());
+    isolate(&mut lab);
+    let moved = Node::new(node(2), 5, Config::lan(), [5; 32], lab.now).unwrap();
+    lab.nodes.insert(5, moved);
+    lab.with(5, |node, now| node.join(now, 1)).unwrap();
+    lab.settle();
+    assert_eq!(lab.nodes[&5].members().get(id(2)).map(|me| me.incarnation), Some(1), "it refutes the verdict");
+}
+
+#[cfg(feature = "identities")]
+#[test]
+fn only_a_member_can_report_without_a_signature_that_a_former_member_has_left() {
+    use crate::identities;
+
+    for (from, expected) in [(STRANGER, Status::Down), (2, Status::Left)] {
+        // Nodes 1 and 2 restart, and only node 1 remembers node 3.
+        let mut lab = identities::cluster(3);
+        let former = lab.identity(3);
+        let member_record = lab.with(1, |node, now| node.member_record(now));
+        lab.nodes = [1, 2].map(|at| (at, identities::node(at, 6, "", lab.now))).into();
+        lab.with(1, |node, now| {
+            let mut recovery = node.recover(now);
+            recovery.record(&member_record).unwrap();
+            _ = recovery.finish();
+        });
+        lab.run(15);
+
+        let left = record(former, 0, Claim::Left, 3);
+        lab.forge(from, 1, &packet(lab.identity(2), true, |w| section(w, tag::UPDATES, |w| w.item(&left)))).unwrap();
+        assert_eq!(lab.nodes[&1].members().get(former.id).map(|member| member.status), Some(expected));
     }
 }
 

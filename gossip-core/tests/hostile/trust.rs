@@ -58,6 +58,7 @@ fn samples(sender: Identity) -> Vec<(u8, Vec<u8>)> {
         (tag::INTERESTS, &[1]),
         (tag::INTERESTS, &[3]),
         (tag::RUMOURS, &[]),
+        (tag::HEAD_DIGEST, &[7; 4]),
         (tag::HEAD_DIGEST, &[7; 128]),
         (tag::HEADS, &[&[7; 16][..], &[1; 6]].concat()),
         (tag::FLOW_QUESTION, &[1, 0, 0, 1]),
@@ -181,12 +182,10 @@ fn an_impostor_cannot_delay_a_repair_of_the_key_value_store() {
 }
 
 #[test]
-fn an_impostors_matching_fingerprint_confirms_nothing() {
+fn a_stranger_cannot_complete_a_join_that_the_node_has_not_started() {
     let mut lab = lab(&Config::lan());
-    let fingerprint = lab.nodes[&1].kv().fingerprint();
-    let summary = packet(node(2), true, |w| section(w, tag::KV_SUMMARY, |w| w.u64(fingerprint)));
-    assert!(!has_effect(&mut lab, node(2), STRANGER, 1, &summary));
-    assert!(has_effect(&mut lab, node(2), 2, 1, &summary));
+    let tags = [tag::COOKIE, tag::WELCOME];
+    assert_eq!(effective_tags(&mut lab, stranger(), STRANGER, |tag| tags.contains(&tag)), [0_u8; 0]);
 }
 
 /// A network on which an impostor delivers a copy of each section just ahead of the original.
