@@ -135,3 +135,23 @@ fn a_rewritten_key_does_not_merge_with_the_old_content_of_an_absent_member() {
         assert_eq!(cluster.sizes("cart"), [1; 3]);
     }
 }
+
+#[test]
+fn content_that_survives_a_delete_keeps_its_ttl() {
+    let mut cluster = cluster_of(2, None);
+    cluster.insert(2, "cart", "apples", ttl(200));
+    cluster.run(1);
+    cluster.insert(1, "cart", "bread", ttl(200));
+    cluster.run_for(Duration::from_millis(50));
+    cluster.cut = |_, _| true;
+    cluster.run(4);
+
+    // The key expires early on member 1, whose delete then covers only its own writes.
+    let now = cluster.now;
+    cluster.node(1).handle_sleep(now, Duration::from_secs(200));
+    cluster.insert(1, "cart", "milk", ttl(200));
+    cluster.delete(1, "cart");
+    cluster.heal();
+    assert_eq!(cluster.sizes("cart"), [1; 2]);
+    assert_eq!(cluster.each(|node| node.kv().expires_in(SHARED, b"cart").is_some()), [true; 2]);
+}

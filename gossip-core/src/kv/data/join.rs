@@ -192,6 +192,10 @@ impl<P: Peer> KvState<P> {
         item.join(&judged, incoming);
         self.prune(&mut item);
 
+        // Content that survived a delete keeps its TTL, even if it arrives without a new head.
+        if !local.is_visible() && incoming.is_visible() && item.is_visible() {
+            item.expires = incoming.expires;
+        }
         // The same writes have the same lifetime. This node's clock may have stood still.
         if is_hidden(incoming, cx.now) && item.heads() == incoming.heads() {
             item.expires = Some(item.expires.map_or(cx.now, |at| at.min(cx.now)));
