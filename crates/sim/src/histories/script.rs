@@ -296,12 +296,16 @@ impl History {
         if writer == member {
             return;
         }
+        // Any other absence would keep the expired keys anyway.
+        self.bring_back();
+        self.settle();
+
         self.write_all(writer);
         self.wait(Duration::from_secs(1));
         self.leave(member);
 
         self.write_all(writer);
-        let time = self.random.between(Duration::ZERO, Duration::from_secs(50));
+        let time = self.random.between(Duration::from_secs(10), Duration::from_secs(55));
         self.wait(time);
         self.start(member);
     }
