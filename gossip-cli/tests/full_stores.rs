@@ -76,7 +76,7 @@ fn status_shows_a_deleted_counter_that_waits_for_its_writer() {
 #[test]
 fn status_shows_the_memory_of_expired_keys() {
     let site = Site::new();
-    let a = site.start("a", &[]);
+    let a = site.start("a", &["--http", "127.0.0.1:0"]);
     let b = site.start("b", &["--join", a.addr()]);
     a.wait_for_alive(&["b"]);
     b.kill();
