@@ -246,8 +246,8 @@ fn a_down_member_that_joins_from_a_new_address_gets_its_verdict() {
     let moved = Node::new(node(2), 5, Config::lan(), [5; 32], lab.now).unwrap();
     lab.nodes.insert(5, moved);
     lab.with(5, |node, now| node.join(now, 1)).unwrap();
-    lab.settle();
-    assert_eq!(lab.nodes[&5].members().get(id(2)).map(|me| me.incarnation), Some(1), "it refutes the verdict");
+    lab.run_for(Duration::from_millis(200));
+    assert_eq!(lab.status(2, 1), Some(Status::Alive), "it has refuted the verdict");
 }
 
 #[cfg(feature = "identities")]
