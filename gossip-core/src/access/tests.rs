@@ -241,7 +241,7 @@ fn concurrent_changes_split_and_a_merge_keeps_both_expulsions() {
 
     change(&mut a, &[&x, &y], Change::Rotate);
     talk(&mut b, &mut a);
-    assert!(share_key(&a, &b) && !b.take(first) && !b.status(TODAY).has_rival);
+    assert!(share_key(&a, &b) && !b.accept(first) && !b.status(TODAY).has_rival);
     assert_eq!([&x, &y].map(|requester| refusal(&mut b, requester, TODAY)), [Some(Refusal::Closed); 2]);
 }
 
