@@ -138,3 +138,17 @@ fn unknown_key_is_reported_unless_a_change_explains_it() {
     });
     cluster.wait(S, |cluster| reports(cluster) == 1);
 }
+
+#[test]
+fn refused_member_does_not_join_an_expelled_one_that_is_unaware() {
+    let (mut cluster, shared_invite) = start(2);
+    cluster.lab.network.reaches = Box::new(|a, b| a == 2 || b == 2);
+    expel(&mut cluster, 1);
+    cluster.write(1, "outside");
+
+    cluster.start(2, &shared_invite, [0, 1]);
+    cluster.run(10 * S);
+
+    assert!(!cluster.has(2, "outside"));
+    assert!(cluster.status(2).is_shut_out);
+}
