@@ -99,7 +99,7 @@ impl Tasks {
                 // All unfinished tasks are affected. Records are numbered in the order of their submission.
                 tasks += log.unfinished_count;
                 let changed_at = self.replica.keeper_count_changed_at().unwrap_or(Instant::ZERO);
-                let oldest = log.records.values().find(|record| !record.has_ended());
+                let oldest = log.by_skill.first_unfinished().and_then(|number| log.records.get(&number));
                 beginnings.extend(oldest.map(|record| record.submitted.max(changed_at)));
             } else {
                 tasks += overdue.len();

@@ -51,3 +51,15 @@ fn a_task_whose_needs_no_worker_meets_is_reported_among_others() {
     let trouble = cluster.with(0, |tasks, _, now| tasks.lack_of_workers(now));
     assert!(matches!(trouble, Some(Trouble::NoWorker { tasks: 3, .. })), "{trouble:?}");
 }
+
+#[test]
+fn a_list_has_unfinished_tasks_first_and_then_the_latest_ends() {
+    let mut cluster = Cluster::new(1, 1, 4);
+    let jobs = [S, 100 * S, 3 * S, 100 * S].map(|takes| cluster.submit(0, takes));
+    cluster.submit_task(0, S, Task::new("other".parse().unwrap(), b"x"));
+    cluster.run(10 * S);
+
+    let listed: Vec<_> =
+        cluster.with(0, |tasks, _, _| tasks.list(3, |_, of| *of == skill()).into_iter().map(|(id, _)| id).collect());
+    assert_eq!(listed, [1, 3, 2].map(|place| cluster.id(jobs[place])));
+}

@@ -31,7 +31,7 @@ impl OriginLog {
         };
         self.unfinished_count == other.unfinished_count
             && self.under_replicated == other.under_replicated
-            && self.counts == other.counts
+            && self.by_skill == other.by_skill
             && self.delayed.len() + self.due.len() == other.delayed.len() + other.due.len()
             && waiting(self) == waiting(other)
     }

@@ -1,6 +1,8 @@
-//! Task counts by skill and state. The store maintains them, so that metrics need not scan the records.
+//! Task counts and lists by skill. The store maintains them, so that metrics and queries need not scan the records.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use gossip_core::{Instant, NodeId};
 
@@ -24,13 +26,20 @@ pub struct StateCounts {
     pub failed: usize,
 }
 
-/// The counts of one log. A skill without records has no entry.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counts(BTreeMap<Skill, StateCounts>);
+struct SkillIndex {
+    counts: StateCounts,
+    /// The end time and the number of each task. Unfinished tasks sort first, followed by the most recently ended.
+    tasks: BTreeSet<(Option<Reverse<Instant>>, u64)>,
+}
 
-impl Counts {
-    pub(super) fn update(&mut self, op: IndexOp, record: &Record) {
-        let counts = self.0.entry(record.task.skill.clone()).or_default();
+/// The tasks of one log, by skill. A skill without records has no entry.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct BySkill(BTreeMap<Skill, SkillIndex>);
+
+impl BySkill {
+    pub(super) fn update(&mut self, op: IndexOp, number: u64, record: &Record) {
+        let SkillIndex { counts, tasks } = self.0.entry(record.task.skill.clone()).or_default();
         let count = match record.state {
             State::Waiting => &mut counts.waiting,
             State::Running(_) => &mut counts.running,
@@ -39,10 +48,17 @@ impl Counts {
             State::Ended { .. } => &mut counts.failed,
         };
         op.apply_to_total(count, 1);
+        op.apply_to_index(tasks, (record.has_ended().then_some(Reverse(record.since)), number));
 
-        if *counts == StateCounts::default() {
+        if tasks.is_empty() {
             self.0.remove(&record.task.skill);
         }
+    }
+
+    /// Returns the lowest number of an unfinished task.
+    pub(crate) fn first_unfinished(&self) -> Option<u64> {
+        let first_of_each = self.0.values().filter_map(|index| index.tasks.first());
+        first_of_each.filter(|(ended_at, _)| ended_at.is_none()).map(|(_, number)| *number).min()
     }
 }
 
@@ -50,7 +66,21 @@ impl Tasks {
     /// Counts the tasks of [`Tasks::iter`] by origin and skill. A pair occurs once for each generation of the origin.
     pub fn counts_by_skill(&self) -> impl Iterator<Item = (NodeId, &Skill, StateCounts)> {
         let logs = self.store.logs.iter();
-        logs.flat_map(|(origin, log)| log.counts.0.iter().map(|(skill, counts)| (origin.id, skill, *counts)))
+        logs.flat_map(|(origin, log)| log.by_skill.0.iter().map(|(skill, index)| (origin.id, skill, index.counts)))
+    }
+
+    /// Returns up to `limit` tasks for each row of [`Tasks::counts_by_skill`] whose origin and skill are selected: the
+    /// unfinished ones in the order of their submission, followed by the most recently ended.
+    pub fn list(&self, limit: usize, is_selected: impl Fn(NodeId, &Skill) -> bool) -> Vec<(TaskId, &Record)> {
+        let mut listed = Vec::new();
+        for (origin, log) in &self.store.logs {
+            let indexes = log.by_skill.0.iter().filter(|(skill, _)| is_selected(origin.id, skill));
+            for (_, number) in indexes.flat_map(|(_, index)| index.tasks.iter().take(limit)) {
+                let id = TaskId { origin: *origin, number: *number };
+                listed.extend(log.records.get(number).map(|record| (id, record)));
+            }
+        }
+        listed
     }
 
     /// Returns the waiting tasks from `origin` whose start delay has elapsed, without visiting any other task. They

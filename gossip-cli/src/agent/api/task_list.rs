@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use gossip_api::current::{ListTasks, SkillCounts, StateCounts, Tasks, millis};
+use gossip_core::NodeId;
 use gossip_mesh::tasks::SkillSummary;
+use gossip_tasks::{Record, Skill, TaskId};
 
 use super::error::ApiError;
 use super::state::State;
@@ -24,48 +26,65 @@ pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Tasks, Ap
     let workloads = if needs_workloads { state.workloads.get(&state.mesh).await } else { Arc::default() };
 
     Ok(state.tasks.inspect(|view| {
-        let of_skill = view
-            .tasks()
-            .iter()
-            .chain(view.tasks().receipts())
-            .filter(|(_, record)| can.as_ref().is_none_or(|can| *can == record.task.skill));
-        let mut selected: Vec<_> = of_skill
-            .map(|(id, record)| {
-                let ended = record.has_ended().then_some(Reverse(record.since));
-                (ended, record.submitted, id, record.worker().is_some())
-            })
-            .collect();
-
         let mut own_origins = BTreeSet::new();
-        own_origins.extend(selected.iter().map(|(_, _, id, _)| id.origin.id));
+        own_origins.extend(view.tasks().counts_by_skill().map(|(origin, ..)| origin));
+        own_origins.extend(view.tasks().receipts().map(|(id, _)| id.origin.id));
         own_origins.retain(|origin| {
             *origin == state.me || view.keepers(*origin).first().is_some_and(|owner| owner.id == state.me)
         });
+        let selection = Selection { own_origins, includes_copies: request.all, skill: can.as_ref() };
 
-        let mut counts = StateCounts::default();
-        selected.retain(|(ended, _, id, is_running)| {
-            let is_own = own_origins.contains(&id.origin.id);
-            let is_listed = is_own || request.all;
-            let count = match (ended, is_own, is_running) {
-                (Some(_), ..) => &mut counts.ended,
-                (None, false, _) => &mut counts.copies,
-                (None, true, true) => &mut counts.running,
-                (None, true, false) => &mut counts.waiting,
-            };
-            *count += usize::from(is_listed);
-            is_listed
-        });
-
-        let total = selected.len();
-        if limit < total {
-            selected.select_nth_unstable(limit);
-            selected.truncate(limit);
-        }
-        selected.sort_unstable();
-        let rows: Vec<_> = selected.iter().filter_map(|(_, _, id, _)| row_with(view, *id, &workloads)).collect();
+        let counts = selection.count(view.tasks());
+        let listed = selection.first(view.tasks(), limit);
+        let rows: Vec<_> = listed.into_iter().filter_map(|id| row_with(view, id, &workloads)).collect();
+        let more = counts.waiting + counts.running + counts.copies + counts.ended - rows.len();
         let skills = view.by_skill(can.as_ref()).into_iter().map(skill_row).collect();
-        filled!(Tasks { more: total - rows.len(), tasks: rows, counts: Some(counts), skills: Some(skills) })
+        filled!(Tasks { more, tasks: rows, counts: Some(counts), skills: Some(skills) })
     }))
+}
+
+/// The tasks that a request selects.
+struct Selection<'a> {
+    /// The members whose tasks this one has submitted or taken over.
+    own_origins: BTreeSet<NodeId>,
+    includes_copies: bool,
+    skill: Option<&'a Skill>,
+}
+
+impl Selection<'_> {
+    fn includes(&self, origin: NodeId, skill: &Skill) -> bool {
+        (self.includes_copies || self.own_origins.contains(&origin)) && self.skill.is_none_or(|only| only == skill)
+    }
+
+    /// Returns the ended tasks whose results were evicted.
+    fn receipts<'t>(&self, tasks: &'t gossip_tasks::Tasks) -> impl Iterator<Item = (TaskId, &'t Record)> {
+        tasks.receipts().filter(|(id, record)| self.includes(id.origin.id, &record.task.skill))
+    }
+
+    fn count(&self, tasks: &gossip_tasks::Tasks) -> StateCounts {
+        let mut total = StateCounts::default();
+        total.ended += self.receipts(tasks).count();
+        for (origin, _, counts) in tasks.counts_by_skill().filter(|(origin, skill, _)| self.includes(*origin, skill)) {
+            total.ended += counts.done + counts.failed + counts.cancelled;
+            if self.own_origins.contains(&origin) {
+                total.waiting += counts.waiting;
+                total.running += counts.running;
+            } else {
+                total.copies += counts.waiting + counts.running;
+            }
+        }
+        total
+    }
+
+    /// Returns the first `limit` tasks of the list.
+    fn first(&self, tasks: &gossip_tasks::Tasks, limit: usize) -> Vec<TaskId> {
+        let mut candidates = tasks.list(limit, |origin, skill| self.includes(origin, skill));
+        candidates.extend(self.receipts(tasks));
+        candidates.sort_unstable_by_key(|(id, record)| {
+            (record.has_ended().then_some(Reverse(record.since)), record.submitted, *id)
+        });
+        candidates.into_iter().take(limit).map(|(id, _)| id).collect()
+    }
 }
 
 fn skill_row(summary: SkillSummary) -> SkillCounts {
