@@ -136,6 +136,7 @@ class Row:
 
 ROWS = [
     Row("publish, subscribers of other topics", _publish, 100, 0, 1.3, members=2),
+    Row("the same at an agent without peers", _publish, 100, 0, 1.3),
     Row("message in a Python program, topics", _python_message, 100, 1, 1.5),
     Row("list one member's keys, shared keys", _list_keys, 100_000, 0, 2),
     Row("watch one member's keys, shared keys", _watch_keys, 100_000, 0, 2),

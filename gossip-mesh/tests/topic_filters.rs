@@ -90,3 +90,23 @@ fn a_history_is_filtered_and_does_not_time_out_on_a_payload_of_another_topic() {
         Ok(())
     });
 }
+
+#[test]
+fn an_isolated_member_reports_unacknowledged_messages_only_to_readers_that_want_them() {
+    Network::run(4, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let outcomes = || EventFilter::only(&[Kind::Outcomes]);
+        let filters = [outcomes(), outcomes().with_topics([])];
+        let mut wanting = filters.clone().map(|filter| a.event_batches(filter, false));
+        let mut skipping = filters.map(|filter| a.event_batches(filter.without_unacknowledged(), false));
+        a.topic("t").publish("m").await?;
+        net.sleep(60 * S).await;
+
+        for (readers, count) in [(&mut wanting, 1), (&mut skipping, 0)] {
+            for reader in readers {
+                assert_eq!(drain(reader).await.len(), count);
+            }
+        }
+        Ok(())
+    });
+}

@@ -15,17 +15,18 @@ pub struct EventFilter {
     /// One bit for each kind.
     unwanted: Arc<AtomicU32>,
     topics: Option<Arc<BTreeSet<Bytes>>>,
+    skips_unacknowledged: bool,
 }
 
 impl EventFilter {
     /// Returns a filter that accepts only these kinds.
     pub fn only(kinds: &[Kind]) -> Self {
-        Self { unwanted: Arc::new(AtomicU32::new(!bits(kinds))), topics: None }
+        Self { unwanted: Arc::new(AtomicU32::new(!bits(kinds))), ..Self::default() }
     }
 
     /// Returns a filter that accepts all other kinds.
     pub fn without(kinds: &[Kind]) -> Self {
-        Self { unwanted: Arc::new(AtomicU32::new(bits(kinds))), topics: None }
+        Self { unwanted: Arc::new(AtomicU32::new(bits(kinds))), ..Self::default() }
     }
 
     /// Accepts only the messages of these topics. Subscriptions with such a filter are indexed, so other messages and
@@ -33,6 +34,17 @@ impl EventFilter {
     #[must_use]
     pub fn with_topics(self, topics: impl IntoIterator<Item = Bytes>) -> Self {
         Self { topics: Some(Arc::new(topics.into_iter().collect())), ..self }
+    }
+
+    /// Excludes [`gossip_core::Event::Unacknowledged`], but not the other outcomes. An isolated node emits one for every message that
+    /// it publishes.
+    #[must_use]
+    pub fn without_unacknowledged(self) -> Self {
+        Self { skips_unacknowledged: true, ..self }
+    }
+
+    pub(crate) fn wants_unacknowledged(&self) -> bool {
+        !self.skips_unacknowledged && self.wants(Kind::Outcomes)
     }
 
     /// Returns the accepted topics, or `None` if all are accepted.

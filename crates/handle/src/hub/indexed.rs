@@ -1,5 +1,5 @@
-//! Subscriptions that are restricted to topics. They are indexed by the frequent kinds of events, so that a message or a
-//! key change visits only the queues that want it.
+//! Subscriptions that are restricted to topics. They are indexed by the frequent kinds of events, so that a message, its
+//! outcome or a key change visits only the queues that want it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -11,6 +11,7 @@ use gossip_core::unread::Arrears;
 use gossip_core::{Bytes, Event, Instant};
 
 use super::Queue;
+use crate::filter::EventFilter;
 
 /// The references are weak, so a queue is freed with its reader. The next subscription removes the stale entries.
 type Queues<P> = Vec<Weak<Queue<P>>>;
@@ -19,13 +20,20 @@ pub(super) struct IndexedQueues<P> {
     all: Queues<P>,
     by_topic: BTreeMap<Bytes, Queues<P>>,
     key_readers: Queues<P>,
+    unacknowledged_readers: Queues<P>,
     /// The queues that have received a message since [`Self::take_arrears`] last found them empty.
     backlogged: Queues<P>,
 }
 
 impl<P: Clone> IndexedQueues<P> {
     pub(super) fn new() -> Self {
-        Self { all: Vec::new(), by_topic: BTreeMap::new(), key_readers: Vec::new(), backlogged: Vec::new() }
+        Self {
+            all: Vec::new(),
+            by_topic: BTreeMap::new(),
+            key_readers: Vec::new(),
+            unacknowledged_readers: Vec::new(),
+            backlogged: Vec::new(),
+        }
     }
 
     pub(super) fn add(&mut self, queue: &Arc<Queue<P>>, topics: &BTreeSet<Bytes>) {
@@ -37,6 +45,9 @@ impl<P: Clone> IndexedQueues<P> {
         if queue.selection.may_want(Kind::Keys) {
             self.key_readers.push(Arc::downgrade(queue));
         }
+        if queue.selection.filter().is_some_and(EventFilter::wants_unacknowledged) {
+            self.unacknowledged_readers.push(Arc::downgrade(queue));
+        }
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = Arc<Queue<P>>> {
@@ -47,6 +58,7 @@ impl<P: Clone> IndexedQueues<P> {
         let candidates = match event {
             Event::Broadcast(message) => self.by_topic.get(message.topic()).map_or(&[][..], Vec::as_slice),
             Event::Kv(_) => &self.key_readers,
+            Event::Unacknowledged(_) => &self.unacknowledged_readers,
             _ => &self.all,
         };
         for queue in candidates.iter().filter_map(Weak::upgrade).filter(|queue| queue.selection.may_want(kind)) {
@@ -78,6 +90,7 @@ impl<P: Clone> IndexedQueues<P> {
         }
         self.all.retain(is_alive);
         self.key_readers.retain(is_alive);
+        self.unacknowledged_readers.retain(is_alive);
         self.by_topic.retain(|_, queues| {
             queues.retain(is_alive);
             !queues.is_empty()

@@ -37,6 +37,7 @@ impl<P> Selection<P> {
     fn wants(&self, kind: Kind, event: &Event<P>) -> bool {
         match self {
             Self::Events(wants) => wants(event),
+            Self::Kinds(filter) if matches!(event, Event::Unacknowledged(_)) => filter.wants_unacknowledged(),
             Self::Kinds(filter) => filter.wants(kind),
         }
     }

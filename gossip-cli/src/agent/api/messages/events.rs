@@ -23,6 +23,9 @@ pub(crate) fn watch(state: &State, request: WatchEventsWith) -> Stream<Event> {
     let wanted = move |kind| kinds.is_empty() || kind == EventKind::Lagged || kinds.contains(&kind);
     let mut filter = EventFilter::default();
     set_filter(&filter, &wanted);
+    if !wanted(EventKind::Unacknowledged) {
+        filter = filter.without_unacknowledged();
+    }
     // A reader of no messages gets an empty set of topics, so that messages cost it nothing either.
     if !topics.is_empty() || !wanted(EventKind::Message) {
         filter = filter.with_topics(topics.into_iter().map(Bytes::from));
