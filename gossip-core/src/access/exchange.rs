@@ -121,6 +121,22 @@ impl<P: Peer> Access<P> {
         self.exchange.ask = Some(message);
     }
 
+    /// Asks every contact that a starting node has not asked yet. Joins are staggered, so the first contact would
+    /// otherwise decide alone which key the node uses.
+    pub(crate) fn ask_at_startup<'a>(&mut self, now: Instant, contacts: impl Iterator<Item = &'a P>)
+    where
+        P: 'a,
+    {
+        if !matches!(self.phase, Phase::Starting(_)) {
+            return;
+        }
+        for contact in contacts {
+            if self.asked().all(|asked| asked != contact) {
+                self.ask(now, contact, Lane::Datagram);
+            }
+        }
+    }
+
     pub(super) fn build_ask(&self) -> Ask {
         let held = self.key_hash();
         let mut ask =

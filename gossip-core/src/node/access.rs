@@ -271,6 +271,7 @@ impl<P: Peer> Node<P> {
         let unix_ms = self.date().unwrap_or(0);
         let Some(access) = &mut self.access else { return };
         let was_running = access.state.is_running() && !access.reported.is_some_and(|status| status.is_suspended);
+        access.state.ask_at_startup(now, self.membership.pending_contacts());
         access.state.advance(now);
         if access.state.is_running() && !was_running {
             access.review_at = now;

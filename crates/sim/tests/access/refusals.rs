@@ -140,15 +140,20 @@ fn unknown_key_is_reported_unless_a_change_explains_it() {
 }
 
 #[test]
-fn refused_member_does_not_join_an_expelled_one_that_is_unaware() {
-    let (mut cluster, shared_invite) = start(2);
-    cluster.lab.network.reaches = Box::new(|a, b| a == 2 || b == 2);
-    expel(&mut cluster, 1);
-    cluster.write(1, "outside");
+fn starting_member_does_not_join_an_expelled_contact_that_is_unaware() {
+    for (is_revoked, contacts) in [(true, [0, 1]), (true, [1, 0]), (false, [0, 1]), (false, [1, 0])] {
+        let (mut cluster, shared_invite) = start(2);
+        let invite = if is_revoked { shared_invite } else { cluster.invite(0, None) };
+        cluster.lab.network.latency = (S / 1000, S / 1000);
+        cluster.lab.network.reaches = Box::new(|a, b| a == 2 || b == 2);
+        expel(&mut cluster, 1);
+        cluster.write(1, "outside");
 
-    cluster.start(2, &shared_invite, [0, 1]);
-    cluster.run(10 * S);
+        cluster.start(2, &invite, contacts);
+        cluster.run(10 * S);
 
-    assert!(!cluster.has(2, "outside"));
-    assert!(cluster.status(2).is_shut_out);
+        let expelled = cluster.lab.id(1);
+        assert!(!cluster.has(2, "outside") && cluster.with(2, |node, _| node.members().get(expelled).is_none()));
+        assert_eq!(cluster.status(2).is_shut_out, is_revoked);
+    }
 }

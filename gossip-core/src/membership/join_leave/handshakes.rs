@@ -109,6 +109,12 @@ impl<P: Clone + Eq> Handshakes<P> {
         self.open.retain(|handshake| handshake.addr != *addr);
     }
 
+    /// Returns the addresses that are still being retried.
+    #[cfg(feature = "access")]
+    pub(in crate::membership) fn pending(&self) -> impl Iterator<Item = &P> {
+        self.open.iter().filter(|handshake| handshake.is_repeated()).map(|handshake| &handshake.addr)
+    }
+
     /// Resets the backoff, so that the next retry is due immediately.
     pub(in crate::membership) fn reset_backoff(&mut self, now: Instant) {
         self.turn_at = Some(now);

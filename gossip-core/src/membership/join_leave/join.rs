@@ -90,6 +90,12 @@ impl<P: Peer> Membership<P> {
         }
     }
 
+    /// Returns the contacts that have not completed a join yet, including those whose first JOIN is not due yet.
+    #[cfg(feature = "access")]
+    pub(crate) fn pending_contacts(&self) -> impl Iterator<Item = &P> {
+        self.handshakes.pending()
+    }
+
     pub(crate) fn send_single_join(&mut self, cx: &mut Cx<'_, P>, addr: &P, merge: Merge) {
         if !self.is_running() {
             return;
