@@ -7,6 +7,7 @@ mod doubts;
 mod expiry;
 mod ledgers;
 mod renewals;
+mod proofs;
 mod repairs;
 mod retention;
 mod room;
