@@ -152,8 +152,9 @@ fn starting_member_does_not_join_an_expelled_contact_that_is_unaware() {
         cluster.start(2, &invite, contacts);
         cluster.run(10 * S);
 
-        let expelled = cluster.lab.id(1);
-        assert!(!cluster.has(2, "outside") && cluster.with(2, |node, _| node.members().get(expelled).is_none()));
-        assert_eq!(cluster.status(2).is_shut_out, is_revoked);
+        let case = format!("revoked: {is_revoked}, contacts: {contacts:?}");
+        assert!(!cluster.has(2, "outside"), "{case}");
+        assert_eq!(cluster.status(2).is_shut_out, is_revoked, "{case}");
+        assert_eq!(cluster.with(2, |node, _| node.members().live()), if is_revoked { 1 } else { 2 }, "{case}");
     }
 }
