@@ -248,7 +248,7 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn on_fingerprint_mismatch(&mut self, cx: &mut Cx<'_, P>, with: &P) {
         match &mut self.pull.next {
             Some(NextRequest { reason: reason @ (Reason::Gap(_) | Reason::Page | Reason::Steady(_)), .. }) => {
-                *reason = Reason::Summary
+                *reason = Reason::Summary;
             }
             Some(_) => (),
             None => self.pull_later(cx, with, Reason::Summary),
