@@ -86,7 +86,7 @@ compare_counts() {
     run_comparison compare.counts "${GOSSIP_BIN:-$gossip}" "${TURNS_BIN:-$target/release/turns}" --rows "$rows"
 }
 
-# The targets are in benches/compare/scaling.py. SCALING='publish|idle' chooses rows. GOSSIP_BIN names a built binary.
+# The limits are in benches/compare/scaling.py. SCALING='publish|idle' chooses rows. GOSSIP_BIN names a built binary.
 compare_scaling() {
     [ -n "${GOSSIP_BIN:-}" ] || build_binary
     run_comparison compare.scaling "${GOSSIP_BIN:-$gossip}" --rows "${SCALING:-.}"
