@@ -73,8 +73,13 @@ impl<P: Peer> Access<P> {
     ///
     /// A rival leaves the node with its previous key, so it helps only if it shows that the refusing list is a rival too.
     pub(super) fn review_refusal(&mut self, list: &List, is_rival: bool) {
-        self.rejection.take_if(|it| if is_rival { list.covers(&it.head) } else { list.head.number >= it.head.number });
-        if self.rejection.is_none() {
+        let lifted = self
+            .rejection
+            .take_if(|it| if is_rival { list.covers(&it.head) } else { list.head.number >= it.head.number });
+
+        // If `list` was made concurrently with the refusing list, merging them will expel this node. Keep reporting that.
+        let is_still_refused = self.has_started() && lifted.is_some_and(|it| !list.covers(&it.head));
+        if self.rejection.is_none() && !is_still_refused {
             self.refusal = None;
         }
     }

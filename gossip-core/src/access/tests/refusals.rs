@@ -53,6 +53,17 @@ fn only_the_newer_list_lifts_a_suspension() {
 }
 
 #[test]
+fn concurrent_list_lifts_a_suspension_but_the_refusal_is_still_reported() {
+    let (_, mut x) = cluster_and_suspended();
+    let mut d = running("d", &founding());
+    change(&mut d, &[&x], Change::Rotate);
+
+    talk(&mut x, &mut d);
+    assert!(x.is_running() && share_key(&d, &x));
+    assert_eq!(x.status(TODAY).refusal, Some(Refusal::Closed));
+}
+
+#[test]
 fn older_list_does_not_undo_a_refusal_at_startup() {
     let mut a = running("a", &founding());
     let mut unaware = running("x", &founding());
