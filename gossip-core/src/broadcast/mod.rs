@@ -135,7 +135,8 @@ pub(crate) enum Intent {
     PayloadResponse(SmallVec<[ShortId; 1]>),
     /// The short ids of recent messages.
     Recent,
-    /// Sends a page of this node's digest and requests the receiver's corresponding `Page`.
+    /// Starts or continues anti-entropy. Sends one page of this node's digest (its summary of received messages),
+    /// and asks the receiver to respond with a `Page` of its own digest from the same cursor.
     Compare(Cursor),
     Page(Cursor),
     /// The next page of the digest, for a member that did not send a cursor.

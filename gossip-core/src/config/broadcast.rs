@@ -24,8 +24,9 @@ pub enum BroadcastMode {
     /// In each round, each member compares its messages with a random peer, and both request the ones that they are
     /// missing. A message is requested from one peer at a time, so duplicates are rare (Mercier, Hayez, Matos, 2017).
     PushPull,
-    /// Like `PushPull`, but each side sends the other's missing messages without waiting for a request. This saves one
-    /// step and sends a third more copies (Demers et al., PODC 1987: anti-entropy).
+    /// Like `PushPull`, but each side immediately sends the messages that its peer is missing, instead of waiting
+    /// for the peer to request them. This saves one network hop, at the cost of about a third more message copies
+    /// (Demers et al., PODC 1987: anti-entropy).
     EagerPushPull,
     /// Each member sends a message to `fanout` random members per round, until `rumour_counter` receivers have reported
     /// it as a duplicate (Demers et al., PODC 1987: rumour mongering with feedback and a counter).

@@ -28,7 +28,8 @@ impl<'a, P: Peer> Directs<'a, P> {
         self.outbox.contains(id) || self.unsaved.own().any(|(me, sequence)| id == DirectId { to: me.id, sequence })
     }
 
-    /// Maximum length in bytes of a message that every member accepts. Longer ones need a stream lane at both ends.
+    /// Returns the maximum length, in bytes, of a message that can be sent to any member using only datagrams. A longer
+    /// message can only be delivered if both the sender and the recipient support a stream transport.
     pub fn max_len(&self) -> usize {
         self.max_len
     }

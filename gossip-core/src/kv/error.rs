@@ -5,71 +5,74 @@ use core::fmt;
 use super::Version;
 use crate::wire::kv::MAX_KEY;
 
-/// The reason why the store refused a command. Nothing has changed.
+/// The reason why the store rejected an operation. A rejected operation changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KvError {
-    /// The value, or all that the key would hold, is longer than `kv.max_value`.
+    /// The value, or the key's entire content after the write, is larger than `kv.max_value`.
     TooLarge {
         /// The limit, in bytes.
         max: usize,
     },
     /// The key is longer than 255 bytes.
     InvalidKey,
-    /// A shared key may not start with `@`, because owned keys are shown that way.
+    /// A shared key may not start with `@`, because that prefix is used to display keys that a member owns.
     ReservedKey,
     /// The key belongs to another member.
     NotOwner,
-    /// The key is not there on this node.
+    /// The key does not exist on this node.
     NotFound,
-    /// The store holds `kv.max_entries` keys, [deleted counters](super::Kv::deleted_counters) included.
+    /// The store already holds `kv.max_entries` keys, including [deleted counters](super::Kv::deleted_counters).
     Full {
-        /// The limit.
+        /// The maximum number of keys.
         max: usize,
     },
-    /// This node has not written in this life, and as many writers are known as `kv.max_writers` and
-    /// `membership.max_members` allow together.
+    /// This node has not written since it started and cannot become a new writer, because the number of known
+    /// writers has reached the sum of `kv.max_writers` and `membership.max_members`.
     TooManyWriters {
-        /// The limit.
+        /// The maximum number of writers.
         max: usize,
     },
-    /// No version is left for a write of this node, because the last possible one was already used or claimed.
+    /// This node has run out of versions, because the highest possible one has been used or another member claims that
+    /// it has.
     Exhausted,
-    /// The key is not in the state that the write expects.
+    /// The key does not satisfy the precondition of a conditional write.
     Changed {
-        /// The last write of the key, or none if the key is not there.
+        /// The version of the key's latest write, or `None` if the key does not exist.
         found: Option<Version>,
     },
-    /// While all members have key pairs, own keys hold only values that were set: nothing else can be signed.
+    /// When all members have key pairs, a key that a member owns can only hold a plain value, because counters, sets
+    /// and maps cannot be signed.
     OnlyPlain,
-    /// Maps would be nested more than eight deep.
+    /// The write would nest maps more than eight levels deep.
     TooDeep,
     /// This node has not seen the write.
     NoSuchWrite,
-    /// Fewer other members are alive than are to acknowledge the write.
+    /// The write requires more acknowledgements than there are other live members.
     TooFewMembers {
         /// Number of other live members.
         others: usize,
     },
-    /// As many writes are awaited as `kv.max_awaited` allows.
+    /// `kv.max_awaited` writes are already waiting for acknowledgements.
     TooManyAwaited {
-        /// The limit.
+        /// The maximum number of writes that may wait for acknowledgements.
         max: usize,
     },
     /// No other live member has this id.
     NoSuchMember,
-    /// A comparison that was requested before is still in flight. There is one at a time.
+    /// An earlier comparison is still in progress. Only one can run at a time.
     Comparing,
-    /// `kv.enabled` is off.
+    /// The store is disabled (`kv.enabled` is false).
     Disabled,
     /// The node is leaving or has left.
     Leaving,
     /// The store has used up its share of the [memory budget](crate::ExtraConfig::memory).
     OverBudget {
-        /// The share, in bytes.
+        /// The store's share of the budget, in bytes.
         max: usize,
     },
-    /// A shared key was given the lifetime [`THIS_RUN`](super::WriteOptions::THIS_RUN).
+    /// The lifetime [`THIS_RUN`](super::WriteOptions::THIS_RUN) was used with a shared key. Only a key that a
+    /// member owns can be ephemeral.
     NotOwnKey,
 }
 

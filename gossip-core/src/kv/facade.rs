@@ -21,17 +21,17 @@ use crate::identity::Identity;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// An entry of the store: a key whose value was set.
+/// A key that holds a plain value, as opposed to a counter, set or map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
     /// The scope of the key.
     pub scope: Scope,
     /// The key.
     pub key: &'a [u8],
-    /// The value. If concurrent writes set several, this is the last one by the owner of an owned key, or else the one
-    /// with the latest stamp. See [`Kv::siblings`].
+    /// The value. After concurrent writes, the value with the latest timestamp wins, except that the highest
+    /// version wins if the key has an owner. [`Kv::siblings`] returns all concurrent values.
     pub value: &'a [u8],
-    /// The write that set the value.
+    /// The version of the write that set the value.
     pub version: Version,
 }
 
@@ -48,7 +48,7 @@ fn shown(key: &Key, held: &Held) -> Content {
     if matches!(key.scope(), Scope::Own(_)) { own::content(content) } else { content }
 }
 
-/// A key that holds something of any kind, from [`Kv::key`] and [`Kv::keys`]. Cheap to create.
+/// A view of a key with content of any type, returned by [`Kv::key`] and [`Kv::keys`]. It is cheap to create.
 #[derive(Clone, Copy, Debug)]
 pub struct Holding<'a> {
     key: &'a Key,
@@ -67,22 +67,24 @@ impl<'a> Holding<'a> {
         self.key.name()
     }
 
-    /// Returns the value and the write that set it, if one was set.
+    /// Returns the key's plain value and its version, or `None` if the key has no plain value.
     pub fn entry(&self) -> Option<Entry<'a>> {
         Entry::of(self.key, self.held)
     }
 
-    /// Returns the value of [`Self::entry`] as [`Bytes`]. A long value is shared with the store, not copied.
+    /// Returns the value of [`Self::entry`] as [`Bytes`]. A large value shares its memory with the store instead of
+    /// being copied.
     pub fn value_bytes(&self) -> Option<Bytes> {
         self.held.bytes(matches!(self.scope(), Scope::Own(_)))
     }
 
-    /// Whether [`Self::entry`] is all that the key holds: one value that never expires. Cheaper than to read the rest.
+    /// Whether the key holds just one plain value without a TTL, so that [`Self::entry`] describes it completely.
+    /// This check is cheaper than reading the content.
     pub fn is_plain(&self) -> bool {
         matches!(self.held, Held::Plain { .. })
     }
 
-    /// Returns everything that the key holds, including counters, sets and so on.
+    /// Returns the key's entire content, including any counters, sets and maps.
     pub fn content(&self) -> Content {
         shown(self.key, self.held)
     }
@@ -96,27 +98,28 @@ impl<'a> Holding<'a> {
         }
     }
 
-    /// Returns the last writes of the key, none of which replaces another. Usually there is one.
+    /// Returns the versions of the key's latest writes. There is more than one only after concurrent writes.
     pub fn versions(&self) -> Vec<Version> {
         self.held.heads().iter().map(Version::from).collect()
     }
 
-    /// Returns the remaining lifetime, if the key expires.
+    /// Returns the remaining TTL, or `None` if the key does not expire.
     pub fn expires_in(&self) -> Option<Duration> {
         self.held.view().expires.map(|at| at.since(self.now))
     }
 
-    /// Whether this own key has the lifetime [`THIS_RUN`](super::WriteOptions::THIS_RUN).
+    /// Whether the key is ephemeral, meaning that its owner wrote it with the lifetime
+    /// [`THIS_RUN`](super::WriteOptions::THIS_RUN).
     pub fn ends_with_run(&self) -> bool {
         self.key.owner().is_some() && matches!(self.held, Held::Rich(item) if ends_with_run(item, self.now))
     }
 }
 
-/// Combines the values of a key that concurrent writes have set. The arguments are the key and the values, ascending by
-/// version. Members only agree on the result if they register the same function.
+/// A function that combines the concurrent values of a key. It receives the key and the values in ascending version
+/// order. All members must register the same function to get the same result.
 pub type Merge = fn(&[u8], &[&[u8]]) -> Vec<u8>;
 
-/// Read access to the store, from [`crate::Node::kv`]. Cheap to create.
+/// Read access to the store, returned by [`crate::Node::kv`]. It is cheap to create.
 #[derive(Clone, Copy, Debug)]
 pub struct Kv<'a> {
     pub(super) store: &'a Store,
@@ -153,27 +156,29 @@ impl<'a> Kv<'a> {
         Self { date, ..self }
     }
 
-    /// Returns the entry of a key, if its value was set.
+    /// Returns the entry for a key, or `None` if the key has no plain value.
     pub fn get(&self, scope: Scope, key: &[u8]) -> Option<Entry<'a>> {
         let slot = self.store.index().slot(Key::new(scope, key).as_ref())?;
         Entry::of(self.store.index().key(slot)?, self.store.at(slot)?)
     }
 
-    /// Returns a key, if it holds something of any kind.
+    /// Returns a view of a key with content of any type, or `None` if the key does not exist.
     pub fn key(&self, scope: Scope, key: &[u8]) -> Option<Holding<'a>> {
         let slot = self.store.index().slot(Key::new(scope, key).as_ref())?;
         let holding = Holding { key: self.store.index().key(slot)?, held: self.store.at(slot)?, now: self.now };
         (holding.held.is_visible() && !holding.key.is_record()).then_some(holding)
     }
 
-    /// Returns the keys of a scope that start with `prefix` and hold something, ascending. Without a scope, returns all
-    /// keys, whatever the prefix: shared ones first, then by owner.
+    /// Returns the keys in `scope` that start with `prefix`, in ascending order.
+    ///
+    /// If `scope` is `None`, `prefix` is ignored and all keys are returned: shared keys first, then the others
+    /// grouped by owner.
     pub fn keys(&self, scope: Option<Scope>, prefix: &[u8]) -> impl Iterator<Item = Holding<'a>> + use<'a> {
         self.holdings(&scope.map_or(KeyRange::all(), |scope| Key::range(scope, prefix)))
     }
 
-    /// Returns those keys of [`Self::keys`] that follow `last`. An application can read a large map page by page this
-    /// way, so that the node works in between.
+    /// Like [`Self::keys`], but starts after `last`. Use this to read a large store in pages, so that the node can
+    /// do other work in between.
     pub fn keys_after(
         &self,
         scope: Option<Scope>,
@@ -193,7 +198,7 @@ impl<'a> Kv<'a> {
         held.map(move |(key, held)| Holding { key, held, now })
     }
 
-    /// Returns the values of a key that concurrent writes have set, ascending by version. Usually there is one.
+    /// Returns all concurrent values of a key, in ascending version order. Usually there is only one.
     pub fn siblings(&self, scope: Scope, key: &[u8]) -> Vec<(Version, Vec<u8>)> {
         let item = self.store.view_unless_hidden(&Key::new(scope, key));
         let register = item.as_ref().and_then(|item| item.content().siblings());
@@ -202,9 +207,9 @@ impl<'a> Kv<'a> {
         values.map(|(dot, _, value)| (Version::from(dot), own::seen(own, value).to_vec())).collect()
     }
 
-    /// Returns the value of a key. If concurrent writes have set several, they are combined by the function that was
-    /// registered for the longest prefix of the key with [`KvMut::merge_with`](super::KvMut::merge_with). Without one,
-    /// returns the value of [`Self::get`].
+    /// Returns the value of a key, combining concurrent values with the [merge function](super::KvMut::merge_with)
+    /// that has the longest matching prefix. If no function matches, the result is the value that [`Self::get`]
+    /// returns.
     pub fn merged(&self, scope: Scope, key: &[u8]) -> Option<Vec<u8>> {
         let siblings = self.siblings(scope, key);
         let merge = self
@@ -221,44 +226,46 @@ impl<'a> Kv<'a> {
         }
     }
 
-    /// Returns everything that a key holds, including counters, sets and so on.
+    /// Returns a key's entire content, including any counters, sets and maps.
     pub fn content(&self, scope: Scope, key: &[u8]) -> Option<Content> {
         let held = self.store.get(&Key::new(scope, key)).filter(|held| held.is_visible())?;
         Some(shown(&Key::new(scope, key), held))
     }
 
-    /// Returns the concurrent last writes of a key, usually one. A remembered deletion counts as a write.
+    /// Returns the versions of a key's latest writes. There is more than one only after concurrent writes. A deletion
+    /// is included for as long as its tombstone is retained.
     pub fn versions(&self, scope: Scope, key: &[u8]) -> Vec<Version> {
         let item = self.store.view_unless_hidden(&Key::new(scope, key)).unwrap_or_default();
         item.heads().iter().map(Version::from).collect()
     }
 
-    /// Returns the remaining lifetime of a key, if it expires.
+    /// Returns the remaining TTL of a key, or `None` if the key does not exist or does not expire.
     pub fn expires_in(&self, scope: Scope, key: &[u8]) -> Option<Duration> {
         self.key(scope, key)?.expires_in()
     }
 
-    /// Returns the entries whose key starts with `prefix`, ascending.
+    /// Returns the entries whose key starts with `prefix`, in ascending key order.
     pub fn prefix(&self, scope: Scope, prefix: &[u8]) -> impl Iterator<Item = Entry<'a>> + use<'a> {
         self.store.range(&Key::range(scope, prefix)).filter_map(|(key, held)| Entry::of(key, held))
     }
 
-    /// Returns all entries, ascending by key: shared ones first, then by owner.
+    /// Returns all entries in ascending key order: shared keys first, then the others grouped by owner.
     pub fn iter(&self) -> impl Iterator<Item = Entry<'a>> + use<'a> {
         self.store.range(&KeyRange::all()).filter_map(|(key, held)| Entry::of(key, held))
     }
 
-    /// Returns the number of keys that hold something.
+    /// Returns the number of keys, excluding deleted and expired ones.
     pub fn len(&self) -> usize {
         self.store.live()
     }
 
-    /// Whether the store holds nothing.
+    /// Whether the store has no keys, apart from deleted and expired ones.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Returns the number of deleted keys that are still remembered. They give way when room is short.
+    /// Returns the number of tombstones, which record deleted keys. They are evicted early if the store needs the
+    /// space.
     pub fn tombstones(&self) -> usize {
         self.store.remains().len() - self.store.remains().hidden()
     }
@@ -275,16 +282,18 @@ impl<'a> Kv<'a> {
         self.max_expired_bytes
     }
 
-    /// Returns the number of deleted keys that still take room, because they record the totals of a counter or sketch.
-    /// Such a key becomes a tombstone when no member can count on from those totals.
+    /// Returns the number of deleted keys that still count against the store's limits, because they record the
+    /// per-writer totals of a counter or sketch. Such a key becomes a tombstone once no member can continue counting
+    /// from those totals.
     pub fn deleted_counters(&self) -> usize {
         self.store.deleted_counters()
     }
 
-    /// Returns the counter up to which every member has seen all writes of a writer, as far as this node knows.
-    /// `writer` is an id with a [life](Version::life) as its generation. No member will send what these writes replaced
-    /// (causal stability; Baquero et al., "Making Operation-Based CRDTs Operation-Based", 2014). Failed members count
-    /// until they are forgotten.
+    /// Returns the counter up to which all writes of `writer` are known to have reached every member. `writer`
+    /// consists of a member's id and, in place of the generation, a [`Version::life`].
+    ///
+    /// No member will send a value that these writes have superseded (causal stability; Baquero et al., "Making
+    /// Operation-Based CRDTs Operation-Based", 2014). Failed members count until they are removed from the member list.
     pub fn stable_through(&self, writer: Identity) -> u64 {
         let through = self.stability.through(writer);
         if through > 0 {
@@ -294,23 +303,27 @@ impl<'a> Kv<'a> {
         stable.map(|record| runs_in(core::slice::from_ref(record), writer).through(&writer)).max().unwrap_or(0)
     }
 
-    /// Whether every member has seen a write and all earlier ones of its writer: see [`Self::stable_through`].
+    /// Whether every member has seen this write and all earlier writes of the same writer. See
+    /// [`Self::stable_through`].
     pub fn is_stable(&self, version: Version) -> bool {
         self.stable_through(version.writer()) >= version.counter
     }
 
-    /// Returns a hash that is equal on two members that hold the same entries and have seen the same writes.
+    /// Returns a hash of the replica. Two members have the same hash if they hold the same entries and have seen the
+    /// same writes.
     pub fn fingerprint(&self) -> u64 {
         self.fingerprint
     }
 
-    /// Returns the acknowledgements of a write that is [awaited](super::KvMut::await_acks).
+    /// Returns the acknowledgements received so far for a write that was passed to
+    /// [`await_acks`](super::KvMut::await_acks).
     #[cfg(feature = "reports")]
     pub fn acks(&self, version: Version) -> Option<Acks<'a>> {
         self.awaiting.acks(version)
     }
 
-    /// Returns a number that grows with each change of an entry: a cheap way to see whether anything has changed.
+    /// Returns a number that increases whenever an entry changes. Comparing it with an earlier result is a cheap way to
+    /// detect changes.
     pub fn revision(&self) -> u64 {
         self.store.revision()
     }

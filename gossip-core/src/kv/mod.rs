@@ -1,20 +1,22 @@
-//! The replicated key-value store. Every member holds all keys, and any member can write without coordination.
+//! An eventually consistent key-value store. Every member holds a full replica and can write without coordination.
 //!
-//! A new write is pushed to the other members. *Anti-entropy* repairs what they miss: probes carry a hash of the store,
-//! its *fingerprint*, and two members whose fingerprints differ exchange the writes that one of them lacks.
+//! New writes are pushed to the other members, and *anti-entropy* repairs any losses. Probes carry a hash of the store,
+//! its *fingerprint*, and two members whose fingerprints differ exchange the writes that either is missing.
 //!
-//! - An *item* is all that a member knows of one key: its content, the writes that made it, and its expiry time.
-//! - A *tombstone* is the item of a deleted key. A *hidden* key is a typed one that has expired. Both are *remains*.
+//! - An *item* is a replica's state of one key: its content, the writes that produced it, and its expiry time.
+//! - A *plain value* is a byte string in a register. A *typed key* holds another CRDT, such as a counter, set or map.
+//! - A *tombstone* is the item of a deleted key. An *expired entry* is the item of a typed key whose TTL has elapsed,
+//!   which is retained but hidden from readers. Together they are called *dead entries*.
 //! - A *writer* is one run, or [generation](crate::membership), of a member. It numbers its writes with a counter.
-//! - A *dot*, or [`Version`], names one write by its writer and counter.
-//! - The *causal context* is the set of all dots that a member has seen. A write that is in the context but not in the
-//!   store was overwritten or deleted, and is not accepted again, unless the member *doubts* it: see `forget`.
-//! - The *heads* of a key are its writes that no later write has replaced. There are several only after concurrent
-//!   writes.
-//! - A key *shows* a write if the write is one of its heads, or still contributes to its content.
+//! - A *dot*, or [`Version`], identifies a write by its writer and counter.
+//! - The *causal context* is the set of all dots that a member has seen. A write that is in the context but not in
+//!   the store has been overwritten or deleted, and is rejected if it arrives again. The exception is a write that
+//!   is *in doubt*, because the member has no proof that it was superseded (see the `gc` module).
+//! - The *heads* of a key are its writes that have not been superseded. There are several only after concurrent writes.
+//! - A key *references* a write if the write is one of its heads or still contributes to its content.
 //!
-//! The types of values and contexts come from `gossip-crdt`. `gossip-reconcile` finds the keys in which two members
-//! differ.
+//! `gossip-crdt` provides the value and context types, and `gossip-reconcile` finds the keys that differ between
+//! two replicas.
 
 mod data;
 mod error;
@@ -97,8 +99,8 @@ use crate::wire::{ClusterKey, Item as _, Writer, tag};
 
 /// Maximum number of packets that the key-value store queues for sending.
 const MAX_QUEUED_INTENTS: usize = 1024;
-/// The size up to which a key from another member is accepted, as a multiple of `kv.max_value`. Merged concurrent writes
-/// can make a key larger than one write may be.
+/// The maximum size of a key received from another member, as a multiple of `kv.max_value`. Merging concurrent
+/// writes can make a key larger than any single write may be.
 const MAX_ITEM_SIZE_FACTOR: usize = 8;
 
 /// The purpose of a queued packet. The packet is encoded only when it is sent, so it carries the latest state.
@@ -106,7 +108,7 @@ const MAX_ITEM_SIZE_FACTOR: usize = 8;
 pub(crate) enum Intent {
     /// Push recent writes to a random member.
     Push,
-    /// Send a page of the causal context, so that the receiver can tell which writes either side lacks.
+    /// Send a page of the causal context, so that the receiver can determine which writes either side is missing.
     Context {
         /// Whether the page responds to a page from the receiver.
         reply: bool,
@@ -115,12 +117,12 @@ pub(crate) enum Intent {
     },
     /// Send writes that the receiver has not seen.
     Delta(DeltaIntent),
-    /// Send this member the writes for which the application awaits its acknowledgement, and request that.
+    /// Send this member the writes that it has not acknowledged yet, and request an acknowledgement.
     #[cfg(feature = "reports")]
     RequestAck(NodeId),
-    /// Ask the receiver which writes of this writer it has seen.
+    /// Request a receipt, which lists the writes of the given writer that the receiver has seen.
     RequestReceipt(Identity),
-    /// Tell the receiver which writes of this writer this node has seen.
+    /// Send a receipt, which lists the writes of the given writer that this node has seen.
     Receipt(Identity),
     /// Send the next message of a key-by-key comparison with the receiver.
     Compare(compare::Intent),
@@ -128,13 +130,13 @@ pub(crate) enum Intent {
     Fetch(Fetch),
     /// Send the parts of large keys that the receiver has requested.
     Parts,
-    /// Ask a question before something is forgotten, or answer one.
+    /// Send a request or response of the garbage collection protocols.
     Inquiry(inquiry::Intent),
 }
 
 impl Urgency for Intent {
-    /// Sends pushes after all other packets. Otherwise a member that forwards many writes would rarely get to request
-    /// those that it lacks.
+    /// Gives pushes the lowest priority. Otherwise a member that forwards many writes would rarely get to request the
+    /// ones that it is missing.
     fn rank(&self) -> usize {
         usize::from(matches!(self, Self::Push))
     }
@@ -143,60 +145,61 @@ impl Urgency for Intent {
 /// This node's replica of the key-value store, and the state of the protocols that keep it up to date.
 #[derive(Debug)]
 pub(crate) struct KvState<P> {
-    /// The packets that wait to be sent.
+    /// The packets that are queued for sending.
     intents: Intents<P, Intent>,
     /// The keys with their values, and the tombstones of deleted keys.
     pub(crate) store: Store,
     /// The set of all writes that this node has seen.
     context: Context,
-    /// The keys whose remaining lifetime was shortened by the time that this node was off, measured by its wall clock.
-    /// That clock may be wrong, so their expiry here must not delete other members' writes elsewhere.
+    /// The keys whose TTL was reduced after a restart by the downtime, as measured by the wall clock. That clock may be
+    /// wrong, so when such a key expires on this node, it must not be deleted on other members.
     expiring_by_date: BTreeSet<Key>,
-    /// The seen writes whose end this node cannot prove, and its search for that proof.
+    /// The writes that this node has seen, but cannot prove were superseded. `resolver` obtains that proof from
+    /// other members.
     doubts: Doubts,
     inquirer: Inquirer<P>,
-    /// Limits the memory of hidden keys, and schedules their removal.
+    /// Limits the memory used by expired entries, and schedules their removal.
     retention: Retention,
-    /// Tells whether this node may have missed the renewal of a key.
+    /// Tracks interruptions in connectivity, during which this node may have missed the renewal of a key's TTL.
     contact: Contact,
-    /// Frees the room of deleted counters.
+    /// Reclaims the space used by deleted counters.
     #[cfg(feature = "values")]
     purger: forget::counters::Purger,
-    /// The writes that exceed this node's limits.
+    /// Tracks the writes that this node has rejected because of its storage limits.
     partial: PartialView,
-    /// The own keys that end with the run of their owner.
+    /// Tracks ephemeral keys, which are deleted when their owner's process stops.
     run_keys: RunKeys,
     steady_writes: SteadyWrites,
     #[cfg(feature = "broadcast")]
     early_changes: large::early::EarlyChanges,
-    /// The hybrid logical clock whose timestamps decide between concurrent values.
+    /// The hybrid logical clock, whose timestamps resolve conflicts between concurrent values.
     clock: Clock,
     /// Time of the last `ClockSkew` event.
     skew_reported_at: Option<Instant>,
-    /// The random bits of this process's writers.
+    /// The random bits that make this process's writer identities unique.
     salts: Salts,
     /// The writer and counter of this node's latest write. The counter is 0 before the first write.
     last_write: Dot<Identity>,
-    /// Another member is known to have this node's writes up to this counter.
+    /// The counter up to which at least one other member is known to have this node's writes.
     confirmed_through: u64,
-    /// The progress of catching up with the keys of one chosen member, if the application has asked for that.
+    /// The progress of catching up with another member's replica, if the application has requested that.
     catching_up: Option<Box<CatchingUp<P>>>,
-    /// Whether this node's probes announce that it is still joining, and so may lack keys.
+    /// Whether this node's probes announce that it is still joining, and may therefore be missing keys.
     pub(crate) is_joining: bool,
-    /// The writes that wait to be pushed to random members, if the broadcast tree is not in use.
+    /// The writes that are queued for pushing to random members, if the broadcast tree is not in use.
     rumours: RumourQueue,
-    /// The send timer: when the next new writes go out, as broadcast messages or as rumours.
+    /// The time at which new writes are next sent, either as broadcast messages or as rumours.
     push_at: Option<Instant>,
     #[cfg(feature = "broadcast")]
     broadcast_progress: spread::BroadcastProgress,
     /// This node's anti-entropy requests: the one in flight, and the next one.
     pull: Pull<P>,
-    /// The differences to other members that anti-entropy has not changed.
+    /// Backoff state for differences between replicas that anti-entropy has failed to reduce.
     stalemates: Stalemates,
-    /// Counts the received context pages that showed a different store but few missing writes. Every so many of them
-    /// start a key-by-key comparison.
+    /// The number of received context pages whose sender had a different fingerprint but few writes that would explain
+    /// it. A key-by-key comparison starts at regular intervals of this count.
     mismatched_pages: u32,
-    /// The last anti-entropy response that went to each member over a stream, to notice if it is lost or late.
+    /// The last anti-entropy response sent to each member over a stream, used to detect whether it is lost or late.
     frames_in_flight: FramesInFlight<P>,
     /// The key-by-key comparison that this node has started with another member.
     comparison: Comparison<P>,
@@ -206,7 +209,7 @@ pub(crate) struct KvState<P> {
     serving: Serving<P>,
     /// Tracks which writes every member is known to have seen.
     stability: Stability,
-    /// Retires the writers that are gone.
+    /// The state of writer retirement, which compacts the metadata of departed writers.
     retiring: Retiring,
     /// The writes for which the application awaits acknowledgements from other members.
     awaiting: Awaiting,
@@ -214,7 +217,7 @@ pub(crate) struct KvState<P> {
     own: OwnKeys,
     /// The application's functions for combining concurrent values, each with the key prefix that it applies to.
     merge_functions: Vec<(Vec<u8>, Merge)>,
-    /// Tracks the changes for the next record of the journal on disk. `None` if the node keeps no journal.
+    /// The write position in the on-disk journal, or `None` if the node has no journal.
     pub(crate) tracking: Option<Box<Tracking>>,
 }
 
@@ -274,7 +277,7 @@ impl<P: Peer> KvState<P> {
         self.context.fingerprint() ^ self.store.fingerprint().rotate_left(32)
     }
 
-    /// Whether this node has keys to purge, or writes of its own to make. Write access begins with that work.
+    /// Whether garbage collection or other background maintenance is due. It runs when a [`KvMut`] is created.
     pub(crate) fn is_upkeep_due(&self, now: Instant) -> bool {
         #[cfg(feature = "values")]
         if self.purger.is_due(now) {
@@ -283,7 +286,7 @@ impl<P: Peer> KvState<P> {
         self.is_retirement_due(now) || self.run_keys.is_due(now) || self.retention.is_due(self.store.remains(), now)
     }
 
-    /// Number of writes that this node has seen.
+    /// Returns the number of writes that this node has seen.
     pub(crate) fn writes_seen(&self) -> u64 {
         self.context.writes()
     }
@@ -301,9 +304,9 @@ impl<P: Peer> KvState<P> {
 
     /// Checks another member's report that `writer` has made writes up to `counter`.
     ///
-    /// The report may name writes that this process has not made, under this node's id and its generation or a later
-    /// one. Then the node has lost its state, or was started twice. It moves to a higher generation, so that no version
-    /// is used twice.
+    /// If the report attributes writes that this process never made to this node's id, with the current or a later
+    /// generation, then the node has lost its state or is running twice. It then moves to a higher generation so that
+    /// no version is reused.
     fn check_identity_conflict(&self, cx: &mut Cx<'_, P>, writer: Identity, counter: u64) {
         let reported_generation = generation_of(writer.generation);
         let local_writer = self.writer_identity(*cx.me);
@@ -315,7 +318,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Writes a receipt into the packet, which says which writes of `writer` this node has seen.
+    /// Adds a receipt to the packet, listing the writes of `writer` that this node has seen.
     fn write_receipt(&self, writer: Identity, packet: &mut Writer<'_>) {
         let runs = self.context.seen(writer);
         let contiguous_through = match *runs {
@@ -327,17 +330,17 @@ impl<P: Peer> KvState<P> {
         _ = packet.section(tag::KV_RECEIPT, |section| receipt.write(section));
     }
 
-    /// Marks a stored local write as seen, and schedules it for the other members. The write has used the counters
-    /// after `previous_counter`, up to that of `version`.
+    /// Adds a local write to the causal context after it has been stored, and schedules its replication. The write
+    /// covers the counters from `previous_counter + 1` through `version.counter`.
     fn on_local_write(&mut self, cx: &mut Cx<'_, P>, previous_counter: u64, version: Version) {
         let writer = version.writer();
         self.last_write = version.dot();
         #[cfg(feature = "broadcast")]
         self.broadcast_progress.reset_if_new_writer(writer, previous_counter);
-        // A new generation counts from 0 again, so what was confirmed for the old one no longer applies.
+        // A new generation restarts its counter at 0, so confirmations for the previous generation no longer apply.
         self.confirmed_through = self.confirmed_through.min(previous_counter);
 
-        // Others may have retired this writer, and forgotten its earlier writes.
+        // Other members may have retired this writer and removed its earlier writes from their contexts.
         let was_retired = !self.context.records.all.is_empty() && self.context.runs(writer).is_empty();
         let first = if was_retired { 1 } else { previous_counter + 1 };
         let is_added = self.context.add(cx.hashes, usize::MAX, writer, first, version.counter);
@@ -371,8 +374,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Ends the repairs that wait for a member which is not live any more, since they hold up all others. Their
-    /// timeouts would take minutes if this node has measured its round trips during a lag.
+    /// Cancels any repair that is waiting for a member that is no longer alive, because it blocks all other repairs.
+    /// Waiting for the timeout could take minutes if round-trip times were measured during a latency spike.
     fn give_up_gone_partners(&mut self, cx: &Cx<'_, P>) {
         let is_gone = |addr: &P| cx.table.find_addr(addr).is_none();
         self.pull.give_up(&is_gone);
@@ -380,9 +383,10 @@ impl<P: Peer> KvState<P> {
         self.fetching.give_up(&is_gone);
     }
 
-    /// Returns whether a request to a member with this fingerprint is worth a try now, and counts that try.
+    /// Returns whether the backoff allows a request to a member with this fingerprint, and records the attempt if so.
     fn try_repair(&mut self, cx: &Cx<'_, P>, fingerprint: u64) -> bool {
-        // A store that a budget keeps full goes on learning of overwritten writes, which is no progress.
+        // A store that has exhausted its memory budget still adds overwritten writes to its context. That does not
+        // count as progress.
         let is_full = cx.budget.is_set() && !self.has_room_for_remote(cx.budget, cx.budget.value / 2);
         let own = (if is_full { 0 } else { self.context.fingerprint() }, self.store.fingerprint_of_all());
         self.stalemates.try_repair(cx.now, own, fingerprint, cx.budget)
@@ -418,7 +422,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         }
         self.record_fingerprint();
 
-        // Writes and fingerprints are accepted from any sender. All other sections are ignored unless it is known.
+        // Writes and fingerprints are accepted from any sender. All other sections require a known sender.
         match section {
             Section::Entries(entries) if entries.bytes() == 0 => self.note_frame(cx, from, Frame::Opening),
             Section::Entries(entries) => self.handle_entries(cx, from, entries),
@@ -536,7 +540,8 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             if self.is_joining {
                 _ = packet.short_section(tag::KV_JOINING, []);
             }
-            // The summary is longer, so it never goes without this section.
+            // A fingerprint must never be sent without this marker. The fingerprint's section is longer, so it cannot
+            // fit if the marker does not.
             if self.has_doubts() {
                 _ = packet.short_section(tag::KV_DOUBTING, []);
             }

@@ -1,4 +1,4 @@
-//! Tests of the key-value store that start whole nodes and look inside them.
+//! White-box tests of the key-value store that run complete nodes.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -46,7 +46,7 @@ fn add(node: &mut Node<u64>, key: &[u8], element: &[u8]) {
     kv.update(Scope::Shared, key, add).unwrap();
 }
 
-/// Returns a packet that `write` fills.
+/// Builds a packet whose sections are added by `write`.
 fn packet(node: &mut Node<u64>, write: impl FnOnce(&KvState<u64>, Identity, &mut Writer<'_>)) -> Vec<u8> {
     let kv = node.kv_mut(Instant::ZERO);
     let (mut buf, mut ids) = (alloc::vec![0; 4096], Vec::new());
@@ -57,7 +57,7 @@ fn packet(node: &mut Node<u64>, write: impl FnOnce(&KvState<u64>, Identity, &mut
     buf[..len].to_vec()
 }
 
-/// Returns a packet with a node's writes in a range.
+/// Builds a packet with the node's own writes from `first` to `last`.
 fn delta(node: &mut Node<u64>, first: u64, last: u64) -> Vec<u8> {
     packet(node, |state, me, packet| {
         assert_eq!(state.write_range(Instant::ZERO, (me, first, last), false, packet, &|_, _| None), Some(last));
@@ -103,7 +103,7 @@ fn an_entry_named_by_a_write_that_was_seen_still_brings_those_that_were_not() {
     add(&mut a, b"set", b"x");
     let first = delta(&mut a, 1, 1);
     add(&mut a, b"set", b"y");
-    // This answer was requested before the first one arrived.
+    // This response was requested before the first one arrived, so the two overlap.
     let both = delta(&mut a, 1, 2);
     hear(&mut b, &first);
     hear(&mut b, &both);
@@ -149,7 +149,7 @@ fn what_is_refused_and_all_that_it_shows_stays_unseen_and_comes_again_when_there
     add(&mut a, b"set", b"y");
     a.kv_mut(now).set(Scope::Shared, b"first", b"x").unwrap();
     let all = delta(&mut a, 1, 5);
-    // There is room for only one more key, and the set takes it.
+    // The store has capacity for only one more key, and the set arrives first.
     hear(&mut b, &all);
     assert_eq!((elements(&b, b"set"), holes(&mut b, &mut a, 5)), (2, [5].to_vec()));
     assert_eq!(b.stats().kv_dropped, 1);
@@ -183,7 +183,7 @@ fn after_an_entry_that_cannot_be_read_only_what_others_show_counts_as_seen() {
     assert_eq!((b.kv().len(), b.stats().kv_malformed), (1, 1));
 }
 
-/// Sends one node's context to the other.
+/// Delivers the causal context of `from` to `to`.
 fn tell_context(from: &mut Node<u64>, to: &mut Node<u64>) {
     let (mut buf, mut ids) = (alloc::vec![0; 4096], Vec::new());
     let mut kv = from.kv_mut(Instant::ZERO);
@@ -211,7 +211,8 @@ fn what_was_seen_is_taken_over_from_who_holds_the_same_deletions_included() {
     assert_eq!(holes(&mut b, &mut a, 2), [1]);
     tell_context(&mut a, &mut b);
     assert_eq!(holes(&mut b, &mut a, 2), [0_u64; 0]);
-    // b does not know of the deletion. Another member may still hold the value, so b must not count these as seen.
+    // `b` has not received the deletion. Another member may still hold the value, so `b` must not mark these writes
+    // as seen.
     a.kv_mut(now).set(Scope::Shared, b"other", b"1").unwrap();
     a.kv_mut(now).delete(Scope::Shared, b"other").unwrap();
     tell_context(&mut a, &mut b);
@@ -307,7 +308,7 @@ fn a_checked_update_writes_nothing_and_says_what_the_write_would() {
     assert_eq!(fits(max, 0), (Err(KvError::TooLarge { max }), 0));
     let most = (0..max).rev().find(|len| fits(*len, 0).0.is_ok()).unwrap();
     assert_eq!(fits(most, 0), (Ok(1), 0));
-    // The longer counter of a later write takes more room.
+    // A later write has a higher counter, whose encoding is longer.
     assert_eq!(fits(most, 1 << 20), (Err(KvError::TooLarge { max }), 0));
     let add = |content: &mut Content, pen: &mut Pen<'_>| content.set().add(pen, Blob::from(&*vec![0; most]));
     assert!(kv.update(Scope::Shared, b"k", add).is_ok());
@@ -351,7 +352,8 @@ fn announced_keys_of_a_member_that_crashed_hold_up_no_others() {
     let mut asked = Vec::new();
     for second in 0..=5 {
         let mut kv = node.kv_mut(Instant::from_micros(second * 1_000_000));
-        // Member 2 announces as many keys as can wait, and crashes. Member 3 has more, and one of the same.
+        // Member 2 fills the download queue with announcements and then crashes. Member 3 announces one of the same
+        // keys and several new ones.
         let announced = match second {
             0 => (2, 0..64),
             5 => (3, 63..70),
@@ -399,7 +401,7 @@ fn a_request_that_was_a_guess_does_not_hold_up_one_for_writes_that_are_known_to_
     for (is_guess, asked) in [(true, &[2, 3][..]), (false, &[2])] {
         let mut node = node("a");
         let mut kv = node.kv_mut(Instant::from_micros(10_000_000));
-        // Unanswered requests have lengthened the wait.
+        // Unanswered requests have increased the timeout.
         kv.state.pull.unheard = 2;
         if is_guess {
             kv.state.leave();

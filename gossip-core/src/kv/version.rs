@@ -15,15 +15,15 @@ const SALT_BITS: u32 = 16;
 /// The highest generation that fits above the random bits.
 const MAX_WRITER_GENERATION: u64 = u64::MAX >> SALT_BITS;
 
-/// Identifies one write for good: by the member that made it, the run of that member, and a counter within that run.
+/// Uniquely identifies a write by its member, the run of that member's process, and a counter within that run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
     /// The member that made the write.
     pub node: NodeId,
-    /// The run of that member: its generation, at most 2^48 - 1, times 65 536, plus 16 random bits. The random bits
-    /// keep versions distinct if two processes run under one identity by mistake.
+    /// Identifies the run of the member's process. The upper 48 bits are the member's generation, capped at 2^48 - 1.
+    /// The lower 16 bits are random, which keeps versions distinct if two processes accidentally share an identity.
     pub life: u64,
-    /// The number of the write in that run, starting at 1.
+    /// The sequence number of the write within that run, starting at 1.
     pub counter: u64,
 }
 
@@ -51,7 +51,7 @@ pub(super) fn writer_of(me: Identity, salt: u16) -> Identity {
     Identity::new(me.id, me.generation.min(MAX_WRITER_GENERATION) << SALT_BITS | u64::from(salt))
 }
 
-/// The random bits that keep this process's versions distinct from those of another one with the same identity.
+/// The random bits that distinguish this process's versions from those of another process with the same identity.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Salts {
     pub(super) first: u16,
@@ -59,18 +59,18 @@ pub(super) struct Salts {
 }
 
 impl Salts {
-    /// Makes this process a new writer, within its generation.
+    /// Switches this process to a new writer identity without changing its generation.
     #[cfg(feature = "values")]
     pub(super) fn advance(&mut self) {
         *self = self.next();
     }
 
-    /// Returns the salts of this process's next writer.
+    /// Returns the salts for this process's next writer identity.
     pub(super) fn next(self) -> Self {
         Self { current: self.current.wrapping_add(1), ..self }
     }
 
-    /// Whether this process was this writer before its current one.
+    /// Whether this process used `writer` as its identity before switching to the current one.
     pub(super) fn was(self, me: Identity, writer: Identity) -> bool {
         let salt = writer.generation as u16;
         cfg!(feature = "values")
@@ -90,7 +90,7 @@ impl From<&Dot<Identity>> for Version {
     }
 }
 
-/// The encoding of a writer in replicated values: the id, then the generation in LEB128.
+/// Encodes a writer in replicated values as its id followed by its generation in LEB128.
 impl Codec for Identity {
     fn encode(&self, to: &mut dyn FnMut(&[u8])) {
         to(self.id.as_bytes());
@@ -107,10 +107,11 @@ impl Codec for Identity {
     }
 }
 
-/// Gives each change to a counter, set, map or register its version. The methods that change such a value take one.
+/// Allocates a version for each change to a counter, set, map or register. The methods that modify those types take it
+/// as an argument.
 pub type Pen<'a> = gossip_crdt::Pen<'a, Identity>;
 
-/// Shows the first eight hexadecimal digits of `node`, then `life` and `counter`: `0011aabb.115593420800000123.42`.
+/// Formats the first eight hexadecimal digits of `node`, then `life` and `counter`: `0011aabb.115593420800000123.42`.
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = u128::from_be_bytes(*self.node.as_bytes()) >> 96;
@@ -118,16 +119,17 @@ impl fmt::Display for Version {
     }
 }
 
-/// The namespace of a key, which decides who may write it. The same name in two scopes makes two different keys.
+/// The namespace of a key, which determines who may write it. The same name in different scopes refers to different
+/// keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scope {
     /// Any member may write the key.
     Shared,
-    /// Only this member may write the key. It is shown as `@name/key`.
+    /// Only this member, the key's owner, may write the key. It is displayed as `@name/key`.
     Own(NodeId),
 }
 
-/// Reports that a key has changed. The store holds the new value or an even later one.
+/// Reports that a key has changed. By the time the event is read, the store may already hold a later value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KvEvent {
     /// The scope of the key.

@@ -1,12 +1,11 @@
 //! Local writes to the key-value store.
 //!
-//! A write is validated, applied to a copy of the key's item, and then committed. The commit stores the copy, emits an
-//! event, and schedules the write for the other members. A write that fails leaves the key as it was.
+//! A write is validated, applied to a copy of the key's state (its *item*), and then committed. The commit stores the
+//! copy, emits an event and schedules replication. A failed write leaves the key unchanged.
 //!
-//! - An *own key* has the scope [`Scope::Own`]: only one member, its owner, may write it. Any member may write a
-//!   *shared* key.
-//! - A key's *content* is a register, a counter, a set or a map. A *register* holds the *plain value* that `set`
-//!   writes, or several such values after concurrent writes.
+//! - An *own key* has the scope [`Scope::Own`], and only its owner may write it. Any member may write a *shared* key.
+//! - A key's *content* is a register, counter, set or map. A *register* holds the *plain value* that `set` writes,
+//!   or several such values after concurrent writes.
 //! - A key is *visible* if it has a value that readers can see.
 //!
 //! See [`crate::kv`] for the other terms, and [`crate::protocol::Cx`] for `cx`.
@@ -36,10 +35,10 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol as _};
 use crate::wire::kv::MAX_KEY;
 
-/// The most that the store counts for setting an own key, besides the key and the value.
+/// Upper bound on the bytes that the store charges for setting an own key, in addition to the key and the value.
 const MAX_WRITE_OVERHEAD: usize = 1536;
 
-/// The precondition of a conditional write: the state in which the key must be.
+/// The precondition of a conditional write (compare-and-swap).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expect {
     /// The key has no value.
@@ -51,36 +50,39 @@ pub enum Expect {
 /// Options for a write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteOptions {
-    /// Lifetime of the key, unless it is written again. None: it never expires. Members send each other the remaining
-    /// lifetime, and each counts it down by its own clock.
+    /// The key's TTL, which applies until the key is written again. With `None`, the key never expires. Members
+    /// exchange the remaining TTL, and each counts it down on its own clock.
     pub expires: Option<Duration>,
-    /// Required state of the key on this node. If it differs, nothing is written. None: any state.
+    /// A precondition that is checked against this node's replica. If it does not hold, nothing is written. With
+    /// `None`, the write is unconditional.
     pub expect: Option<Expect>,
 }
 
 impl WriteOptions {
-    /// A value for [`Self::expires`]: the own key ends with this run of its member. The member deletes it when it leaves,
-    /// or in its next run. Other members drop it a minute after they have declared its owner down. They get it back if
-    /// that run goes on.
+    /// A value for [`Self::expires`] that makes an own key ephemeral, so that it lasts only for the current run of
+    /// its owner's process.
+    ///
+    /// The owner deletes the key when it leaves, or else after it restarts. Other members drop the key one minute after
+    /// they declare the owner down, and fetch it again if the same process turns out to be alive.
     pub const THIS_RUN: Duration = THIS_RUN;
 }
 
-/// Write access to the key-value store, from [`crate::Node::kv_mut`].
+/// Write access to the key-value store, returned by [`crate::Node::kv_mut`].
 #[derive(Debug)]
 pub struct KvMut<'a, P: Peer> {
     pub(super) state: &'a mut KvState<P>,
     pub(super) membership: &'a mut Membership<P>,
     pub(super) cx: Cx<'a, P>,
-    /// Whether the writes retire writers or purge counters. They make room, so the limits on writers and on sizes do not
-    /// stop them.
+    /// Whether the current write retires writers or purges counters. Such writes free space, so they are exempt from
+    /// the limits on the number of writers and on value size.
     pub(super) is_upkeep: bool,
 }
 
 /// A function that appends this node's signature to a value. It returns the value unchanged if the key needs none.
 type SignFn<'a> = &'a dyn Fn(Blob) -> Blob;
 
-/// A function that changes a key's content. It is called at most once. As a trait object it lets all kinds of write
-/// share their code.
+/// A function that modifies a key's content, and is called at most once. It is a trait object so that all kinds of
+/// write share one copy of the machine code.
 type ChangeFn<'a> = &'a mut dyn FnMut(&mut Content, &mut Pen<'_>, Stamp, SignFn<'_>);
 
 /// A write that has been applied to a copy of the key's item, but is not stored yet.
@@ -92,23 +94,24 @@ struct PreparedWrite {
     local_identity: Identity,
     /// This node's salts after the write: see [`KvMut::salts_after_drop`].
     salts: Salts,
-    /// Whether the key is hidden, and the write drops the expired content locally instead of deleting it.
+    /// Whether the key has expired and the write only drops the local copy of the old content, instead of deleting it
+    /// on all members.
     drops_hidden_key: bool,
     /// The writer's counter before this write.
     previous_counter: u64,
     version: Version,
     /// Whether the key had a value before this write.
     was_visible: bool,
-    /// The item before the write, kept only if it is large. The broadcast can then carry just what the write changed.
+    /// The item before the write, retained only if it is large, so that the broadcast can carry just the change.
     #[cfg(feature = "broadcast")]
     previous_large_item: Option<PreviousState>,
 }
 
 impl<'a, P: Peer> KvMut<'a, P> {
-    /// Does the upkeep first that is due.
+    /// Creates the handle and runs any background maintenance that is due.
     pub(crate) fn new(state: &'a mut KvState<P>, membership: &'a mut Membership<P>, cx: Cx<'a, P>) -> Self {
         let mut kv = Self { state, membership, cx, is_upkeep: false };
-        // A short-lived node may write before its first timeout.
+        // Expire keys here too, because a short-lived node may write before its first timer fires.
         kv.state.expire(&mut kv.cx);
         if kv.state.retention.is_due(kv.state.store.remains(), kv.cx.now) {
             kv.purge_hidden_keys();
@@ -126,8 +129,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         kv
     }
 
-    /// Sets a key's value. This node sees it at once, and the other members get it in the background. The value
-    /// replaces all values of the key that this node knows.
+    /// Sets a key's value, replacing all values of the key that this node has seen. The write is visible locally as
+    /// soon as the call returns, and is replicated in the background.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -154,8 +157,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.set_by_general_path(scope, key, value.into(), options)
     }
 
-    /// Sets a key's value like [`Self::set_with`]. The store holds a value of 1 KiB or more without copying it, unless
-    /// it has to sign the value. If `value` is a slice of a larger buffer, that whole buffer stays in memory.
+    /// Sets a key's value like [`Self::set_with`], but avoids copying a value of 1 KiB or more unless it has to be
+    /// signed. If `value` is a slice of a larger buffer, the whole buffer stays in memory.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -174,7 +177,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.set_by_general_path(scope, key, value.into(), options)
     }
 
-    /// Replaces the key's content by one value. This is the general path of `set`, for any key and any options.
+    /// Replaces the key's content with a single value. This is the slow path of `set`, which handles all keys and
+    /// options.
     pub(super) fn set_by_general_path(
         &mut self,
         scope: Scope,
@@ -191,8 +195,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         })
     }
 
-    /// The short path of `set`, for a new key, or one with a plain value that this node wrote in its current run.
-    /// Returns `None`, and changes nothing, if the write needs the general path.
+    /// The fast path of `set`, for a new key or one whose plain value this node wrote in its current run. Returns
+    /// `None` without changing anything if the write needs the slow path.
     fn try_set_plain(&mut self, key: Key, value: &[u8], options: &WriteOptions) -> Option<Version> {
         let state = &mut *self.state;
         let needs_signature = state.own.are_signed() && matches!(key.scope(), Scope::Own(_));
@@ -217,11 +221,11 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Some(version)
     }
 
-    /// Deletes a key that has a value on this node. Concurrent writes by other members survive the deletion.
+    /// Deletes a key that exists on this node. Concurrent writes by other members survive the deletion.
     ///
-    /// Any member may delete an own key whose owner has left the cluster or is no longer known. Such a deletion gets no
-    /// version of its own, so the caller cannot wait for other members to acknowledge it. The call returns the version
-    /// of the removed value.
+    /// Any member may delete an own key whose owner has left the cluster or is no longer known. Such a deletion has no
+    /// version of its own, so you cannot wait for other members to acknowledge it, and the call returns the version of
+    /// the removed value instead.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -237,7 +241,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(Held::is_visible);
         let is_abandoned = is_visible
             && matches!(scope, Scope::Own(owner) if owner != self.cx.me.id && self.has_left_or_is_unknown(owner));
-        // Any member may delete a key whose owner is gone, so such a key is checked like a shared one.
+        // Any member may delete a key whose owner has departed, so such a key is validated like a shared one.
         self.check_key(if is_abandoned { Scope::Shared } else { scope }, key)?;
 
         if !is_visible {
@@ -252,10 +256,11 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.write(scope, key, &options, &mut |content, pen, _, _| content.reset(pen))
     }
 
-    /// Removes an own key whose owner is gone. Only the owner may write the key, so this node cannot store a tombstone.
+    /// Removes an own key whose owner has departed. Only the owner may write the key, so this node cannot store a
+    /// tombstone.
     ///
-    /// This node still remembers that it has seen the key's writes. A write that a node has seen but does not store
-    /// counts as deleted. So the other members remove the key when they next compare their keys with this node's.
+    /// The key's writes stay in the causal context. A write that is in the context but not in the store counts as
+    /// deleted, so other members remove the key during their next key-by-key comparison with this node.
     fn remove_abandoned_key(&mut self, key: &Key, options: &WriteOptions) -> Result<Version, KvError> {
         let item = self.state.store.open(key).unwrap_or_default();
         Self::check_precondition(&item, options)?;
@@ -266,11 +271,11 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Ok(version)
     }
 
-    /// Changes a key's content in place, for example to increment a counter, add to a set or write into a map.
+    /// Modifies a key's content in place, for example to increment a counter, add to a set or write to a map.
     /// Concurrent changes by other members are merged with this one.
     ///
-    /// `change` gets the current content, which is empty for a new key. It also gets a [`Pen`], which gives each
-    /// modification its version.
+    /// `change` receives the current content, which is empty for a new key, and a [`Pen`] that allocates a version
+    /// for each modification.
     ///
     /// ```
     /// # use gossip_core::{Config, Identity, Instant, Node, NodeId, kv::Scope};
@@ -345,8 +350,9 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.state.clock.stamp(self.cx.unix_ms())
     }
 
-    /// Sets or deletes several own keys of this node, all or none, and returns the last version. The writes are sent
-    /// together, but another member may see some of them before the others. Deletions of missing keys are skipped.
+    /// Sets or deletes several of this node's own keys, and returns the version of the last write. Either all writes
+    /// are applied or none is. They are replicated together, but another member may see some before others. Deletions
+    /// of keys that do not exist are skipped.
     ///
     /// # Errors
     /// The errors of [`Self::set`] for any of the keys, and [`KvError::NotFound`] if there was nothing to write.
@@ -378,8 +384,9 @@ impl<'a, P: Peer> KvMut<'a, P> {
         last_version.ok_or(KvError::NotFound)
     }
 
-    /// Registers the function with which [`Kv::merged`](super::Kv::merged) combines the values of keys that begin with
-    /// `prefix`. It replaces the function that was registered for the same prefix. Nothing is written.
+    /// Registers the function that [`Kv::merged`](super::Kv::merged) uses to combine concurrent values of keys that
+    /// start with `prefix`, replacing any function for the same prefix. This only affects reads, and writes
+    /// nothing.
     pub fn merge_with(&mut self, prefix: &[u8], merge: Merge) {
         self.state.merge_functions.retain(|(registered_prefix, _)| registered_prefix != prefix);
         self.state.merge_functions.push((prefix.to_vec(), merge));
@@ -431,8 +438,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.cx.table.find(member).is_none_or(|index| self.cx.table.row(index).status == crate::Status::Left)
     }
 
-    /// Refuses an `update` of an own key if this node signs the values of its own keys. Only a plain value can carry a
-    /// signature: a counter, a set or a map cannot.
+    /// Rejects an `update` of an own key if this node signs its own keys. Only plain values can carry a signature,
+    /// so counters, sets and maps are not allowed.
     fn check_update_allowed(&self, scope: Scope) -> Result<(), KvError> {
         if matches!(scope, Scope::Own(_)) && self.state.own.are_signed() {
             return Err(KvError::OnlyPlain);
@@ -451,7 +458,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         if is_met { Ok(()) } else { Err(KvError::Changed { found: current_version }) }
     }
 
-    /// Applies `change` to the key's content, stores the result, and schedules it for the other members.
+    /// Applies `change` to the key's content, stores the result and schedules its replication.
     fn write(
         &mut self,
         scope: Scope,
@@ -481,7 +488,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         if ends_with_run(&item, self.cx.now) {
             self.state.note_run_writer(version.writer());
         }
-        // Upkeep passes the remaining lifetime on, which may still rest on the date.
+        // A maintenance write preserves the remaining TTL, which may still be based on the wall clock.
         if !self.is_upkeep {
             self.state.expiring_by_date.remove(&key);
         }
@@ -491,10 +498,10 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Ok(version)
     }
 
-    /// Applies `change` to a copy of the key's item, and gives the write its version. Nothing is stored.
+    /// Applies `change` to a copy of the key's item and assigns the write's version, without storing anything.
     ///
-    /// The write's counter skips `reserved_versions` values. [`Self::check_update`] uses that to test a write that will
-    /// follow other writes which are not made yet.
+    /// The write's counter skips `reserved_versions` values. [`Self::check_update`] uses this to validate a write
+    /// that will follow other writes that have not been made yet.
     fn prepare_write(
         &mut self,
         key: &Key,
@@ -551,7 +558,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         })
     }
 
-    /// Applies `change` as a write of `writer`. Returns the last counter that it has used.
+    /// Applies `change` as a write by `writer`. Returns the last counter used, or `None` if the counters are
+    /// exhausted.
     fn change_item(
         &self,
         item: &mut Item,
@@ -571,7 +579,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
                 content.delete_expired(pen, &|other| !may_be_running(&self.cx, *other));
             }
             change(content, pen);
-            // A member that misses this write takes the old plain value for gone when it expires.
+            // Give the retained plain value a new version. A member that misses this write treats the old version as
+            // deleted once its TTL elapses.
             if expiring_value.is_some() && first_value(content) == expiring_value {
                 content.register().renew(pen);
             }
@@ -581,8 +590,10 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Some(last_counter)
     }
 
-    /// A deletion makes room, and so does a ledger. A write may then use half of the places that the other members keep
-    /// beyond the limit.
+    /// Fails if `writer` is new and the limit on writers has been reached.
+    ///
+    /// Deletions and ledgers (see `retire`) eventually free writer slots. A deletion, or a write while a ledger is
+    /// pending, may therefore use half of the extra slots that other members reserve beyond the limit.
     fn check_room_for_writer(&self, writer: Identity, is_deletion: bool) -> Result<(), KvError> {
         let max = max_writers_for_local_write(self.cx.config);
         let expects_room = is_deletion;
@@ -593,10 +604,10 @@ impl<'a, P: Peer> KvMut<'a, P> {
         if has_room { Ok(()) } else { Err(KvError::TooManyWriters { max }) }
     }
 
-    /// Returns the identity under which this node must write the key. Usually that is its current identity.
+    /// Returns the identity under which this node must write the key, which is usually its current identity.
     ///
-    /// Readers of an own key see the write with the highest version. An earlier run of this member may have had a
-    /// higher generation, because its clock was ahead. The new write then needs a generation above that one.
+    /// Readers of an own key see the write with the highest version. If an earlier run of this member had a higher
+    /// generation because its clock was ahead, the new write needs a generation above that one.
     fn identity_for_write(&self, key: &Key, item: &Item) -> Identity {
         let mut identity = *self.cx.me;
         let (Scope::Own(_), Some(latest_write)) = (key.scope(), item.heads().last()) else { return identity };

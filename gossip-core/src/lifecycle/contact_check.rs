@@ -1,7 +1,8 @@
-//! Distinguishes the real cluster from a group of new nodes that have only found each other. Any unresponsive contact
-//! may lead to the real cluster.
+//! Checks whether this node has reached the existing cluster through its contacts (seed nodes).
 //!
-//! A node is ready once one contact has responded. Bootstrapping a committee of a configured size requires all of them.
+//! Having peers is not enough, because several new nodes may have found only each other while the existing cluster is
+//! behind a contact that has not responded yet. A node is ready once any one contact has responded, but it only
+//! bootstraps a committee of a configured size after all contacts have responded.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

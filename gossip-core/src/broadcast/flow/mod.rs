@@ -44,7 +44,8 @@ const MAX_QUERIES: usize = 16;
 /// Minimum interval between queries to a follower. It grows with the number of followers.
 const MIN_ASK_INTERVAL: Duration = Duration::from_millis(20);
 const ASK_INTERVAL_PER_FOLLOWER: Duration = Duration::from_millis(1);
-/// If `max_bytes_per_second` is set, at most one query is retried per this many bytes of the allowance.
+/// The bandwidth budgeted for each progress query. If `max_bytes_per_second` is set, repeated queries are spaced so
+/// that the limit would allow this many bytes to be sent between any two of them.
 const BYTES_PER_QUERY: u64 = 512;
 
 impl<P: Peer> Broadcast<P> {

@@ -1,4 +1,4 @@
-//! Contents of keys.
+//! The types that represent the content of a key.
 
 use alloc::sync::Arc;
 use core::cmp::Ordering;
@@ -10,24 +10,25 @@ use gossip_crdt::{Codec, DecodeError, Dot, Reader, Register};
 
 use crate::identity::Identity;
 
-/// A value of one of the supported kinds: a register, a counter, a set and so on.
+/// A value of one of the supported CRDT types, such as a register, counter or set.
 pub type Typed = gossip_crdt::Typed<Identity, Blob>;
 
-/// The content of a key: at most one value of each kind, and usually only one. Several kinds are left if concurrent
-/// writes used different kinds, or if an [update](crate::kv::KvMut::update) added another kind.
+/// The content of a key, which has at most one value of each CRDT type and usually just one in total. It has several if
+/// concurrent writes used different types, or if an [update](crate::kv::KvMut::update) added another type.
 pub type Content = gossip_crdt::Content<Identity, Blob>;
 
-/// Immutable bytes. Clones share them.
+/// An immutable, reference-counted byte string that is cheap to clone.
 #[derive(Clone)]
 pub struct Blob(Storage);
 
-/// Length from which a value is shared instead of copied. A shorter one might hold a much larger buffer.
+/// Values of at least this length are shared instead of copied. Sharing a shorter one could keep a much larger buffer
+/// alive.
 pub(in crate::kv) const MIN_ZERO_COPY_LEN: usize = 1024;
 
 #[derive(Clone)]
 enum Storage {
     Copied(Arc<[u8]>),
-    /// A buffer of the application. The `Arc` keeps a blob as small as a slice.
+    /// A buffer supplied by the application. The `Arc` keeps `Blob` the size of a slice reference.
     Shared(Arc<Bytes>),
 }
 
@@ -39,14 +40,14 @@ impl From<&[u8]> for Blob {
     }
 }
 
-/// Shares a long value, and copies a short one.
+/// Takes over a buffer of 1 KiB or more without copying, and copies a shorter one.
 impl From<Bytes> for Blob {
     fn from(bytes: Bytes) -> Self {
         if bytes.len() < MIN_ZERO_COPY_LEN { Self::from(&*bytes) } else { Self(Storage::Shared(Arc::new(bytes))) }
     }
 }
 
-/// Shares the memory of the blob.
+/// Converts the blob without copying its bytes.
 impl From<Blob> for Bytes {
     fn from(blob: Blob) -> Self {
         match blob.0 {
@@ -105,7 +106,8 @@ impl Codec for Blob {
     }
 }
 
-/// Selects the sibling that readers see: the last write of an owned key's owner, else the value with the latest stamp.
+/// Selects the concurrent value that readers see: the highest version if the key has an owner, and otherwise the latest
+/// timestamp.
 pub(crate) fn winner(register: &Register<Identity, Blob>, own: bool) -> Option<(&Dot<Identity>, &Blob)> {
     let rank = |dot: &Dot<Identity>, stamp: u64| if own { (0, *dot) } else { (stamp, *dot) };
     let best = register.values().max_by_key(|(dot, stamp, _)| rank(dot, stamp.to_u64()));

@@ -1,5 +1,7 @@
-//! The causal context: the set of writes that this node has seen, as runs of counters for each writer. Holes are
-//! allowed, so deltas may arrive in any order (version vectors with exceptions; Preguiça et al., arXiv 1011.5808).
+//! The causal context of the key-value store: the set of writes that this node has seen.
+//!
+//! For each writer, it stores ranges of consecutive counters, which the code calls *runs*. Gaps between ranges are
+//! allowed, so writes may arrive in any order (version vectors with exceptions; Preguiça et al., arXiv 1011.5808).
 
 use gossip_collections::{BTreeSet, SmallVec, varint};
 use gossip_crdt::Dot;
@@ -10,46 +12,49 @@ use crate::identity::{Identity, NodeId};
 use crate::kv::retire::records::{Records, runs_in};
 use crate::wire::ClusterKey;
 
-/// Maximum number of runs for one writer. At the limit only writes next to a run, or from the first one on, are noted.
+/// Maximum number of counter ranges per writer. At the limit, a new range is only accepted if it touches an existing
+/// one or starts at counter 1.
 const MAX_RUNS: usize = 1024;
-/// Approximate number of bytes that a writer takes in a page. `RUN_BYTES` is the same for a run.
+/// Approximate encoded size of a writer in a context page. `RUN_BYTES` is the size of each of its counter ranges.
 const WRITER_BYTES: usize = 24;
 const RUN_BYTES: usize = 2;
 
-/// Maximum number of writers in the context. Every member may write for the first time before it hears that others did,
-/// so this limit leaves room for one more writer per member than the limit for local writes.
+/// Returns the maximum number of writers in the context. All members may make their first write concurrently, so this
+/// exceeds the limit for local writes by one writer per member.
 pub(crate) fn max_writers(config: &Config, budget: &Budget) -> usize {
     max_writers_for_local_write(config).saturating_add(config.membership.max_members).min(budget.writers)
 }
 
-/// Number of known writers at which this node may not become another one.
+/// Returns the number of known writers at which this node may no longer become a new writer.
 pub(crate) fn max_writers_for_local_write(config: &Config) -> usize {
     config.kv.max_writers.saturating_add(config.membership.max_members)
 }
 
-/// The causal context of the store. Members compare only its *active* writers. A writer is retired instead while the
-/// records list all writes that were seen of it.
+/// The causal context of the store. Members exchange and compare only the *active* writers. A writer counts as retired
+/// as long as the retirement records list all of its writes that this node has seen.
 #[derive(Debug, Default)]
 pub(crate) struct Context {
     dots: gossip_crdt::Context<Identity>,
     pub(in crate::kv) records: Records,
-    /// Whether retired writers count as active. An older member would otherwise offer them for ever.
+    /// Whether retired writers are kept active. Otherwise a member that does not support retirement would resend their
+    /// writes indefinitely.
     keeps_retired: bool,
-    /// Whether retired writes were added since this was last cleared.
+    /// Whether writes of a retired writer have been received since this flag was last cleared.
     pub(in crate::kv) was_offered_retired: bool,
     fingerprint: u64,
-    /// Number of runs of all writers.
+    /// The total number of counter ranges across all writers.
     runs: usize,
-    /// A memory budget's limit on that number. It holds wherever the number of writers is limited.
+    /// The memory budget's limit on `runs`. It is enforced by the same operations that enforce the limit on writers.
     pub(in crate::kv) max_runs: Option<usize>,
-    /// Number of writes, modulo 2^64.
+    /// The number of writes seen from active writers, modulo 2^64.
     writes: u64,
-    /// The writers whose runs changed since they were last taken, if that is tracked.
+    /// The writers whose ranges have changed since the last call to `take_changed`, or `None` if changes are not
+    /// tracked.
     changed: Option<BTreeSet<Identity>>,
 }
 
 impl Context {
-    /// Returns the runs of a writer, also if it is retired.
+    /// Returns the counter ranges seen from a writer, whether it is active or retired.
     pub(crate) fn seen(&self, writer: Identity) -> SmallVec<[(u64, u64); 4]> {
         match self.runs(writer) {
             [] => SmallVec::from_slice(self.records.runs(writer).of(&writer)),
@@ -57,7 +62,7 @@ impl Context {
         }
     }
 
-    /// Returns the highest counter that was seen of a writer, or 0.
+    /// Returns the highest counter seen from a writer, or 0 if there is none.
     pub(crate) fn last(&self, writer: Identity) -> u64 {
         match self.dots.last(&writer) {
             0 => self.records.runs(writer).last(&writer),
@@ -73,7 +78,7 @@ impl Context {
         !self.records.all.is_empty() && self.runs(dot.writer).is_empty() && self.records.runs(dot.writer).contains(dot)
     }
 
-    /// Applies the records from this index on to the active writers.
+    /// Applies the retirement records from index `first` onwards to the active writers.
     pub(crate) fn apply_records(&mut self, key: &ClusterKey, first: usize) {
         let mut next = self.writers_after(None).next().map(|(writer, _)| writer);
         while let Some(writer) = next {
@@ -84,7 +89,8 @@ impl Context {
         }
     }
 
-    /// Adds a writer's retired writes. Retires the writer, and returns true, if it has no others.
+    /// Adds the writes that the retirement records list for `writer`. If no other writes have been seen from it,
+    /// retires the writer and returns true.
     fn add_retired(&mut self, key: &ClusterKey, writer: Identity) -> bool {
         let retired = self.records.runs(writer);
         let runs = retired.of(&writer);
@@ -104,8 +110,7 @@ impl Context {
         }
     }
 
-    /// Returns the runs of a writer's seen counters, each with its first and last one, ascending, with holes between
-    /// them.
+    /// Returns the counter ranges seen from an active writer. They are inclusive, sorted and separated by gaps.
     pub(crate) fn runs(&self, writer: Identity) -> &[(u64, u64)] {
         self.dots.of(&writer)
     }
@@ -115,30 +120,31 @@ impl Context {
         self.dots.through(&writer)
     }
 
-    /// Whether a write is missing before one that was seen.
+    /// Whether any write of `writer` is missing even though a later one has been seen.
     pub(crate) fn has_gap(&self, writer: Identity) -> bool {
         !matches!(self.runs(writer), [] | [(1, _)])
     }
 
-    /// Returns the last life of a node of which a write was seen, or 0.
+    /// Returns the highest writer generation, including its random bits, from which this node has seen a write by
+    /// member `id`. Returns 0 if there is none.
     pub(crate) fn last_generation(&self, id: NodeId) -> u64 {
         let mut lives = self.dots.after(Some(&Identity::new(id, 0))).take_while(|(writer, _)| writer.id == id);
         lives.by_ref().last().map_or(0, |(writer, _)| writer.generation)
     }
 
-    /// Whether the writer is known, or there is room for another one.
+    /// Whether `writer` is already active, or can be added without exceeding `max_writers`.
     pub(crate) fn has_room_for_writer(&self, max_writers: usize, writer: Identity) -> bool {
         self.dots.writers() < max_writers || !self.runs(writer).is_empty()
     }
 
-    /// Whether there is room to note a writer's counters from `first` to `last`.
+    /// Whether the writer's counters from `first` to `last` can be added without exceeding a limit.
     pub(crate) fn has_room(&self, max_writers: usize, writer: Identity, first: u64, last: u64) -> bool {
         let runs = self.runs(writer);
         if runs.is_empty() {
             return self.dots.writers() < max_writers;
         }
-        // Runs that touch each other are merged. There is always room for a run from the first counter on, because
-        // anti-entropy extends that one.
+        // Adjacent ranges are merged, so they need no extra space. A range that starts at counter 1 is always accepted,
+        // because that is the range that anti-entropy extends.
         let near = runs.partition_point(|run| run.1.saturating_add(1) < first);
         let is_within_budget = max_writers == usize::MAX || self.max_runs.is_none_or(|max| self.runs < max);
         (runs.len() < MAX_RUNS && is_within_budget)
@@ -146,7 +152,8 @@ impl Context {
             || runs.get(near).is_some_and(|run| run.0 <= last.saturating_add(1))
     }
 
-    /// Notes that all writes from `first` to `last` were seen. Returns whether there was room.
+    /// Marks the writes from `first` to `last` as seen. Returns false if the range is invalid or would exceed a
+    /// limit.
     #[must_use]
     pub(crate) fn add(
         &mut self,
@@ -167,7 +174,7 @@ impl Context {
         true
     }
 
-    /// Replaces all runs of a writer.
+    /// Replaces all counter ranges of a writer.
     pub(crate) fn replace(&mut self, key: &ClusterKey, writer: Identity, runs: &[(u64, u64)]) {
         self.change(key, writer, &|dots| {
             dots.remove_writer(&writer);
@@ -190,7 +197,7 @@ impl Context {
         self.changed.as_mut().map(core::mem::take).unwrap_or_default()
     }
 
-    /// Changes the runs of a writer, and updates the fingerprint and the numbers.
+    /// Applies `change` to a writer's ranges, and updates the fingerprint and the totals.
     fn change(&mut self, key: &ClusterKey, writer: Identity, change: &dyn Fn(&mut gossip_crdt::Context<Identity>)) {
         let sum = |dots: &gossip_crdt::Context<Identity>| {
             dots.of(&writer).iter().fold((0_u64, 0_u64), |(sum, writes), run| {
@@ -208,13 +215,13 @@ impl Context {
         self.writes = self.writes.wrapping_sub(before.1).wrapping_add(after.1);
     }
 
-    /// Equal on two members that have seen the same writes.
+    /// Returns a hash that is equal on two members that have seen the same writes.
     pub(crate) fn fingerprint(&self) -> u64 {
         self.fingerprint
     }
 
-    /// Number of writes that were seen. It is equal on members that have seen the same writes. It falls when a record
-    /// expires.
+    /// Returns the number of writes seen, which is equal on members that have seen the same writes. It decreases when a
+    /// retirement record expires.
     pub(crate) fn writes(&self) -> u64 {
         self.writes.wrapping_add(self.records.writes)
     }
@@ -223,18 +230,18 @@ impl Context {
         self.dots.writers()
     }
 
-    /// Approximate number of bytes of a page that lists all writers.
+    /// Returns the approximate encoded size of a context page that lists all writers.
     pub(crate) fn size(&self) -> usize {
         self.writers() * WRITER_BYTES + self.runs * RUN_BYTES
     }
 
-    /// Returns the writers after `after` with their runs, ascending.
+    /// Returns the active writers that sort after `after`, in ascending order, each with its counter ranges.
     pub(crate) fn writers_after(&self, after: Option<Identity>) -> impl Iterator<Item = (Identity, &[(u64, u64)])> {
         self.dots.after(after.as_ref()).map(|(writer, runs)| (*writer, runs))
     }
 }
 
-/// Returns the parts of `mine` that are not in `theirs`, ascending.
+/// Returns the ranges of counters that are in `mine` but not in `theirs`, in ascending order.
 pub(crate) fn missing(mine: &[(u64, u64)], theirs: impl Iterator<Item = (u64, u64)>) -> SmallVec<[(u64, u64); 4]> {
     let mut theirs = theirs.peekable();
     let mut found = SmallVec::new();
@@ -260,7 +267,7 @@ pub(crate) fn missing(mine: &[(u64, u64)], theirs: impl Iterator<Item = (u64, u6
     found
 }
 
-/// Encodes the runs beyond `through` for [`crate::wire::kv::Seen`], as many as fit into `max` bytes.
+/// Encodes as many of the ranges above `through` as fit in `max` bytes, in the format of [`crate::wire::kv::Seen`].
 pub(crate) fn encode_beyond(runs: &[(u64, u64)], through: u64, max: usize) -> SmallVec<[u8; 64]> {
     let mut bytes: SmallVec<[u8; 64]> = SmallVec::new();
     let mut after = through;
@@ -284,7 +291,7 @@ mod tests {
     use crate::kv::Version;
     use crate::random::Rng;
 
-    /// The first and last counter of each run, ascending, with a hole between two runs.
+    /// Inclusive counter ranges that are sorted and separated by gaps.
     type Runs = SmallVec<[(u64, u64); 4]>;
 
     const WRITER: Identity = Identity::new(NodeId::from_bytes([7; 16]), 3);
@@ -309,7 +316,7 @@ mod tests {
             let through = (1..).find(|counter| !model.contains(counter)).unwrap() - 1;
             assert_eq!(context.through(WRITER), through, "seed {seed}");
             assert_eq!(context.writes(), model.len() as u64, "seed {seed}");
-            // The order of insertion changes neither the runs nor the fingerprint.
+            // Neither the ranges nor the fingerprint depend on the insertion order.
             let mut again = Context::default();
             for counter in model.iter().rev() {
                 assert!(again.add(&key, 9, WRITER, *counter, *counter));
@@ -334,7 +341,7 @@ mod tests {
             };
             let (mine, theirs) = (random(), random());
             let runs = |context: &Context| Runs::from_slice(context.runs(WRITER));
-            // Encode their runs as they would arrive.
+            // Round-trip the peer's ranges through the wire format.
             let (through, their_runs) = (theirs.through(WRITER), runs(&theirs));
             let beyond = encode_beyond(&their_runs, through, 1000);
             let arrived = crate::wire::kv::Seen::new(WRITER, through, &beyond);

@@ -1,6 +1,6 @@
-//! The item of one key. See [`crate::kv`] for items, dots and heads.
+//! The *item* of a key, which is a replica's complete state of that key. See [`crate::kv`] for dots and heads.
 //!
-//! The store keeps an item as a [`Held`], which is compact in the common case of one plain value.
+//! The store keeps each item as a [`Held`], which is compact in the common case of a single plain value.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -16,7 +16,7 @@ use crate::identity::{Identity, NodeId};
 use crate::kv::own;
 use crate::time::Instant;
 
-/// All that one replica knows of a key.
+/// A replica's complete state of one key.
 pub(crate) type Item = gossip_crdt::Keyed<Identity, Blob, Instant>;
 
 /// Returns the milliseconds from `now` until the expiry time, if there is one.
@@ -24,12 +24,13 @@ pub(crate) fn expires_in(expires: Option<Instant>, now: Instant) -> Option<u64> 
     expires.map(|at| u64::try_from(at.since(now).as_millis()).unwrap_or(u64::MAX - 1))
 }
 
-/// Whether the member `id` made all writes that the item holds.
+/// Whether member `id` made all of the writes that the item references.
 pub(crate) fn is_of(item: &Item, id: NodeId) -> bool {
     item.dots().iter().all(|dot| dot.writer.id == id)
 }
 
-/// Returns the bytes that retired writers take in the item's counters and sketches. `kv.max_value` does not count them.
+/// Returns the size of the item's ledgers, which hold the totals of retired writers in counters and sketches.
+/// Ledgers do not count towards `kv.max_value`.
 #[cfg(feature = "values")]
 pub(crate) fn ledger_bytes(item: &Item) -> usize {
     item.heads().first().map_or(0, |head| item.content().census(&head.writer, &|_| false).ledger_bytes)
@@ -40,8 +41,11 @@ pub(crate) const fn ledger_bytes(_: &Item) -> usize {
     0
 }
 
-/// Returns the size to compare with `max_value`. If the content is larger, its bookkeeping is subtracted, so that a full
-/// counter can still be deleted or replaced: a reset records each total that it removes, and up to 0.1.4 also kept it.
+/// Returns the size of the item that counts towards `max_value`.
+///
+/// If the content exceeds the limit, its metadata is subtracted so that a full counter can still be deleted or
+/// replaced. This is necessary because a reset records each total that it removes, and versions up to 0.1.4 also keep
+/// the total itself.
 #[cfg_attr(not(feature = "values"), expect(unused_variables, reason = "there are no counters"))]
 pub(crate) fn counted_size(item: &Item, max_value: usize) -> usize {
     let size = item.content().size();
@@ -53,8 +57,12 @@ pub(crate) fn counted_size(item: &Item, max_value: usize) -> usize {
     size
 }
 
-/// An item as the store keeps it. `Plain` holds one value from one write without an expiry time, in a quarter of the
-/// space. `Successor` is such a value that has replaced those of other writers. `Rich` holds any other item.
+/// The in-memory representation of an item.
+///
+/// - `Plain` is a single value from a single write, without a TTL. It takes a quarter of the space of the general
+///   form.
+/// - `Successor` is a `Plain` value that also records the writes of other writers that it has superseded.
+/// - `Rich` is any other item.
 #[derive(Debug)]
 pub(crate) enum Held {
     Plain { writer: Arc<Identity>, counter: u64, stamp: Stamp, value: Value },
@@ -68,7 +76,7 @@ pub(crate) struct Successor {
     past: Box<[Dot<Identity>]>,
 }
 
-/// Returns the write, the stamp and the value of an item that holds just one value, for ever.
+/// Returns the dot, timestamp and value of an item that consists of a single plain value without a TTL.
 pub(super) fn lasting_value(item: &Item) -> Option<(Dot<Identity>, Stamp, &Blob)> {
     let mut values = item.content().as_register().filter(|_| item.expires.is_none())?.values();
     let (dot, stamp, value) = values.next()?;
@@ -78,7 +86,7 @@ pub(super) fn lasting_value(item: &Item) -> Option<(Dot<Identity>, Stamp, &Blob)
 /// The bytes of a [`Held::Plain`] item.
 #[derive(Debug)]
 pub(crate) enum Value {
-    /// A short value. It is copied for each reader, which saves the memory for reference counts.
+    /// A short value. Each reader gets a copy, which avoids the memory overhead of reference counts.
     Short(Box<[u8]>),
     /// A long value. Readers share it without copying.
     Long(Box<Blob>),
@@ -95,7 +103,7 @@ impl Value {
         }
     }
 
-    /// Replaces the value, in place if possible.
+    /// Replaces the value, reusing the allocation if possible.
     pub(crate) fn set(&mut self, value: &[u8]) {
         match self {
             Self::Short(held) if held.len() == value.len() => held.copy_from_slice(value),
@@ -138,7 +146,7 @@ impl Held {
         if past.is_empty() { plain } else { Self::Successor(Box::new(Successor { plain, past })) }
     }
 
-    /// Returns a copy of the item in its full form, which can be changed or merged.
+    /// Returns an owned copy of the item in its general form, which can be modified or merged.
     pub(crate) fn open(&self) -> Item {
         match self {
             Self::Plain { writer, counter, stamp, value } => {
@@ -153,7 +161,7 @@ impl Held {
         }
     }
 
-    /// Returns the item in its full form for reading, without copying a set or map.
+    /// Returns the item in its general form for reading, without copying a set or map.
     pub(crate) fn view(&self) -> Cow<'_, Item> {
         match self {
             Self::Rich(item) => Cow::Borrowed(item),
@@ -195,8 +203,8 @@ impl Held {
         Some(Bytes::from(blob).slice(..len))
     }
 
-    /// Returns the value that readers see, and the write that set it. `None` if the key holds no plain value. `own`
-    /// says that the key has an owner, so that its value may end with a signature, which is removed.
+    /// Returns the value that readers see and the write that set it, or `None` if the key has no plain value. If
+    /// `own` is true, the key has an owner and any trailing signature is stripped from the value.
     pub(crate) fn value(&self, own: bool) -> Option<(Dot<Identity>, &[u8])> {
         match self {
             Self::Plain { writer, counter, value, .. } => Some((Dot::new(**writer, *counter), own::seen(own, value))),

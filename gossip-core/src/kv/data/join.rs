@@ -1,9 +1,11 @@
 //! Merges another member's state of a key into the local store, and emits an event if the key changes.
 //!
-//! The merge is the *join* of a CRDT: it gives the same result in any order, and repeating it changes nothing.
+//! The merge is a CRDT *join*, so it is commutative, associative and idempotent.
 //!
-//! - A write is *stable* when every member is known to have seen it.
-//! - A *signed key* has an owner, the only member that may write it. The owner signs each value.
+//! - A write is *stable* once every member is known to have seen it.
+//! - A write that this node has seen is *resolved* if the node stores it or knows that it was superseded. Otherwise it
+//!   is *in doubt*.
+//! - A *signed key* may only be written by its owner, which signs each value.
 //!
 //! See [`crate::kv`] for the other terms, and [`crate::protocol::Cx`] for `cx`.
 
@@ -31,8 +33,8 @@ use crate::wire::kv::{Entry, State};
 /// Minimum time between two `ClockSkew` events.
 const SKEW_EVENT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Bytes that each write may add to an item besides its value: its dot and, if the key holds a counter, the sum that
-/// its writer has counted.
+/// The bytes that each write may add to an item in addition to its value: its dot and, for a counter, its writer's
+/// total.
 const MAX_OVERHEAD_PER_WRITE: usize = 64;
 
 /// The result of merging another member's state of a key.
@@ -69,7 +71,7 @@ pub(in crate::kv) struct Visibility {
 }
 
 impl Visibility {
-    /// The key has got a value. Its event does not depend on the state before.
+    /// The transition for a write that sets a value. The resulting event does not depend on `before`.
     pub(in crate::kv) const SET: Self = Self { before: false, after: true };
 }
 
@@ -104,8 +106,8 @@ impl<P: Peer> KvState<P> {
         outcome
     }
 
-    /// The short path of [`Self::join_remote`], for an unseen plain value that needs no merge. Returns false, and changes
-    /// nothing, for any other entry. The caller has to add the write to the context.
+    /// The fast path of [`Self::join_remote`], for a new plain value that needs no merge. For any other entry, it
+    /// returns false without changing anything. The caller must add the write to the causal context.
     pub(in crate::kv) fn try_join_plain(&mut self, cx: &mut Cx<'_, P>, key: Key, entry: &Entry<'_>) -> bool {
         let State::Value { stamp, value } = entry.state else { return false };
         let needs_checks = entry.own && self.own.are_signed() || value.len() > cx.config.kv.max_value;
@@ -124,8 +126,8 @@ impl<P: Peer> KvState<P> {
         true
     }
 
-    /// Merges an item from a snapshot, whatever the memory budget is. The snapshot's context has its writes, so other
-    /// members would take a key that is left out for deleted.
+    /// Merges an item from a snapshot, ignoring the memory budget. The snapshot's causal context includes the item's
+    /// writes, so if the key were omitted, other members would treat it as deleted.
     pub(in crate::kv) fn join(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
         self.merge(cx, key, incoming, Origin::Snapshot)
     }
@@ -136,7 +138,8 @@ impl<P: Peer> KvState<P> {
         self.expire(cx);
         let mut before = self.store.open(key).unwrap_or_default();
 
-        // Expired content must not flow into a key that was written anew. A renewal brings its content itself.
+        // Expired content must not be merged into a key that has been written again. If the new write is a renewal, it
+        // carries that content itself.
         let mut expired = Item::default();
         if is_outrun(&before, incoming, cx.now) {
             self.drop_and_doubt(cx, key);
@@ -145,7 +148,7 @@ impl<P: Peer> KvState<P> {
             self.pass_over(cx, incoming);
             return JoinOutcome::Unchanged;
         }
-        // If this node has deleted a signed key that it owns, writes of its earlier runs must not bring the key back.
+        // If this node has deleted a signed key that it owns, writes from its earlier runs must not resurrect the key.
         self.own.keep_deleted(cx.me.id, key, &mut before, incoming);
 
         for stamp in incoming.stamps() {
@@ -165,9 +168,9 @@ impl<P: Peer> KvState<P> {
         }
 
         if after.heads().is_empty() {
-            // The join left no head: each was overwritten by a newer write that this node has not received yet. The
-            // item may still hold older values, and without the newer write this node cannot know which of them were
-            // removed. So empty the item. The values that still exist will arrive again with the newer write.
+            // No head survived the join, because each was superseded by a newer write that has not arrived yet. The
+            // item may still hold older values, but only the newer write can tell which of them were removed. Clear the
+            // item; the surviving values will arrive again with that write.
             let outcome = self.commit(cx, key, &before, Item::default());
             for dot in &after.dots() {
                 self.doubt_skipped((dot.writer, dot.counter, dot.counter));
@@ -182,11 +185,12 @@ impl<P: Peer> KvState<P> {
     /// Returns the join of two states of a key.
     fn joined(&self, cx: &Cx<'_, P>, local: &Item, incoming: &Item) -> Item {
         let mut item = local.clone();
-        // `prune` makes the item forget the writers whose writes are all overwritten. It does so only while all heads
-        // are stable, and an incoming head is not stable yet. So prune before the join as well as after it. Otherwise a
-        // busy key would remember every generation that ever wrote it.
+        // Pruning removes the writers whose writes have all been superseded, but only if all heads are stable, which an
+        // incoming head is not. Prune before the join as well as after it, or a frequently written key would accumulate
+        // every generation that ever wrote it.
         self.prune_stable(&mut item);
-        // The context keeps a deleted key from coming back. Simulations can turn that safeguard off to show its effect.
+        // The context prevents a deleted key from being resurrected. Simulations can disable this safeguard to
+        // demonstrate its effect.
         let should_use_context = !local.is_nothing() || cx.config.has_safeguard(Safeguard::Covering);
         let judged = if should_use_context { self.judged(local, incoming) } else { Context::new() };
         item.join(&judged, incoming);
@@ -196,7 +200,8 @@ impl<P: Peer> KvState<P> {
         if !local.is_visible() && incoming.is_visible() && item.is_visible() {
             item.expires = incoming.expires;
         }
-        // The same writes have the same lifetime. This node's clock may have stood still.
+        // Items with the same heads have the same TTL. If only the incoming one has expired, the local clock may have
+        // been paused.
         if is_hidden(incoming, cx.now) && item.heads() == incoming.heads() {
             item.expires = Some(item.expires.map_or(cx.now, |at| at.min(cx.now)));
         }
@@ -204,26 +209,31 @@ impl<P: Peer> KvState<P> {
         item
     }
 
-    /// Returns the writes of an incoming item that this node does not take. They are gone, unless `local` holds them.
+    /// Returns the causal context for joining `incoming`: those of its writes that this node already knows about.
+    /// The join treats them as superseded unless `local` still holds them.
     pub(in crate::kv) fn judged(&self, local: &Item, incoming: &Item) -> Context<Identity> {
         let dots = incoming.dots().into_iter().filter(|dot| local.covers(dot) || self.is_sure(dot));
         #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
         let mut judged: Context<Identity> = dots.collect();
-        // A later total includes the one that it replaces, and may have expired here. Only a deletion ends their start.
+        // A writer's latest counter total includes its earlier totals, and may merely have expired on this node. The
+        // total is only obsolete if a deletion has removed its start record, which marks where the writer began
+        // counting.
         #[cfg(feature = "values")]
         incoming.content().each_total(&mut |total, start| {
             let Some(start) = start.filter(|_| !local.covers(total)) else { return };
             if !self.is_sure(start) || self.store.holds(start) {
                 judged.remove(total);
             } else if !judged.contains(total) && !local.covers(start) {
-                // The record of that deletion has expired. Without any base, an older record would apply to the total.
+                // The record of that deletion has expired. Keep the start record, or an older deletion record would be
+                // applied to this total.
                 judged.remove(start);
             }
         });
         judged
     }
 
-    /// Marks those writes of `item` as seen that `newer` covers. Those that it does not show are sure to be gone.
+    /// Marks the writes of `item` that `newer` covers as seen, and resolves any doubts about those that `newer` has
+    /// superseded.
     fn mark_covered(&mut self, cx: &Cx<'_, P>, item: &Item, newer: &Item) {
         let mut covered = item.dots();
         covered.retain(|dot| newer.covers(dot));
@@ -231,7 +241,7 @@ impl<P: Peer> KvState<P> {
         self.end_doubts(&covered, newer);
     }
 
-    /// Makes those of these writes sure that `newer` has replaced.
+    /// Resolves the doubts about those of `dots` that `newer` no longer references.
     fn end_doubts(&mut self, dots: &[Dot<Identity>], newer: &Item) {
         if dots.iter().any(|dot| self.doubts.contains(dot)) {
             let shown: Context<Identity> = newer.dots().into_iter().collect();
@@ -239,9 +249,9 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Stores the result of a join, if it differs.
+    /// Stores the result of a join if it differs from the previous state.
     fn commit(&mut self, cx: &mut Cx<'_, P>, key: &Key, before: &Item, after: Item) -> JoinOutcome {
-        // If the join has changed a signed key that this node owns, the node will write its own value again.
+        // If the join has changed a signed key that this node owns, schedule a rewrite of the node's own value.
         self.own.schedule_rewrite_if_changed((cx.now, cx.me.id), key, before, &after);
         if after == *before {
             return JoinOutcome::Unchanged;
@@ -258,7 +268,7 @@ impl<P: Peer> KvState<P> {
         JoinOutcome::Changed
     }
 
-    /// Drops an item's record of overwritten writes, as far as they are stable or retired.
+    /// Removes stable and retired writes from the item's history of superseded writes.
     pub(in crate::kv) fn prune(&self, item: &mut Item) {
         self.prune_stable(item);
         if !self.context.records.all.is_empty() {
@@ -266,7 +276,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// The context replaces the record of a stable item. It cannot do so for skipped writes, which it accepts again.
+    /// Discards the history of an item whose heads are all stable, because the causal context then serves the same
+    /// purpose. History that covers skipped writes is kept, since the context would accept those writes again.
     fn prune_stable(&self, item: &mut Item) {
         item.prune(|_| false);
         let has_heads_and_past = !item.heads().is_empty() && item.past().next().is_some();
@@ -285,13 +296,13 @@ impl<P: Peer> KvState<P> {
             return;
         }
 
-        // The event names the write that caused the change. If the join added no head, it names the key's last write.
+        // The event reports the write that caused the change, or the key's latest write if the join added no head.
         let new_head = after.heads().iter().find(|head| before.heads().binary_search(head).is_err());
         let Some(head) = new_head.or(before.heads().last()).or(after.heads().last()) else { return };
         self.emit_key_event(cx, key, Version::from(head), visibility);
     }
 
-    /// Replaces the key's item. The writes that the key no longer shows are sure to be gone.
+    /// Replaces the key's item, and resolves any doubts about the writes that the key no longer references.
     pub(in crate::kv) fn store_item(&mut self, cx: &Cx<'_, P>, key: &Key, mut item: Item) {
         start_age(&mut item, cx.now);
         if !self.doubts.is_empty() {
@@ -327,8 +338,8 @@ impl<P: Peer> KvState<P> {
         cx.stats.kv_skewed += 1;
 
         let was_reported_recently = self.skew_reported_at.is_some_and(|at| cx.now < at + SKEW_EVENT_INTERVAL);
-        // `last_unix_ms` is 0 until the code that runs this node supplies the wall clock time. Until then every
-        // timestamp looks far ahead, so no event is emitted.
+        // `last_unix_ms` is 0 until the driver supplies the wall-clock time. Before that, every timestamp appears
+        // to be far in the future, so no event is emitted.
         let (_, last_unix_ms) = cx.wall;
         if !was_reported_recently && last_unix_ms > 0 {
             self.skew_reported_at = Some(cx.now);
@@ -336,7 +347,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Emits the event that a key has changed, unless the key had no value before the change and has none now.
+    /// Emits a change event, unless the key is an internal retirement record or had no value both before and after the
+    /// change.
     pub(in crate::kv) fn emit_key_event(
         &self,
         cx: &mut Cx<'_, P>,
@@ -350,19 +362,18 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Returns a refusal unless the context has room for all dots of the item.
+    /// Returns the reason for rejecting an item if its dots do not fit in the causal context.
     ///
-    /// An item must not be stored unless its writes fit into the context. If the key is deleted later and its tombstone
-    /// expires, only the context keeps those writes from coming back.
+    /// Such an item must not be stored. If the key is later deleted and its tombstone is garbage-collected, only the
+    /// context prevents those writes from being resurrected.
     fn refusal(&self, cx: &mut Cx<'_, P>, item: &Item) -> Option<JoinOutcome> {
         let max_writers = max_writers(cx.config, cx.budget);
         if item.dots().iter().any(|dot| !self.context.has_room_for_writer(max_writers, dot.writer)) {
             return Some(JoinOutcome::Exceeds(Limit::Writers));
         }
 
-        // The context stores a writer's counters as ranges, and limits the number of ranges. An item that needs one
-        // range too many is not stored now. It counts as postponed, because it will fit when it arrives again after the
-        // missing writes have closed the gaps.
+        // The context limits the number of counter ranges per writer. An item that would exceed the limit is counted as
+        // postponed, because it will fit when it is resent after the missing writes have filled the gaps.
         let fits_context = item.dots().iter().all(|dot| {
             self.context.contains(dot) || self.context.has_room(max_writers, dot.writer, dot.counter, dot.counter)
         });
@@ -373,16 +384,16 @@ impl<P: Peer> KvState<P> {
     }
 }
 
-/// Whether `expired` is hidden, and `other` is a live state with writes that `expired` does not know.
+/// Whether `expired` is an expired entry and `other` is an unexpired state with writes that `expired` does not cover.
 fn is_outrun(expired: &Item, other: &Item, now: Instant) -> bool {
     is_hidden(expired, now) && !is_hidden(other, now) && !other.heads().iter().all(|head| expired.covers(head))
 }
 
-/// Whether a merged item is larger than this node accepts.
+/// Whether a merged item exceeds this node's size limit.
 ///
-/// In a register, which holds plain values, the size limit applies to each value. For a counter, set or map, it grows
-/// with the number of writes that the item holds. With a fixed limit, a member might refuse a write that others
-/// accepted in another order, and the members would never converge.
+/// For a register, the limit applies to each value separately. For a counter, set or map, it grows with the number of
+/// writes in the item. With a fixed limit, one member might reject a write that others accepted in a different order,
+/// and the replicas would never converge.
 fn is_too_large(item: &Item, config: &Config) -> bool {
     let max_value = config.kv.max_value;
     match item.content().as_register() {

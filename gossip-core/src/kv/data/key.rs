@@ -1,4 +1,4 @@
-//! Keys together with their scope, as one byte string.
+//! The store's internal representation of a key, which encodes its scope and name as one byte string.
 
 use alloc::boxed::Box;
 use core::cmp::Ordering;
@@ -13,14 +13,14 @@ use crate::reserved::key::{ACCESS, CARD, COMMITTEE, OPINIONS, WORK};
 const SHARED: u8 = 0;
 const OWN: u8 = 1;
 
-/// The start of the hidden keys that hold records of retired writers. Applications cannot write such a key.
+/// The prefix of the internal keys that hold the records of retired writers. Applications cannot write these keys.
 const RECORD_PREFIX: &[u8] = b"\0@retired/";
 const RECORD_KEY_LEN: usize = RECORD_PREFIX.len() + 8;
 
-/// Maximum length that needs no allocation.
+/// Maximum length of a key that is stored inline, without a heap allocation.
 const INLINE: usize = 22;
 
-/// A byte for the scope, the owner's id if there is one, and the key's own bytes. Shared keys sort before owned keys.
+/// An encoded key: a scope byte, the owner's id if there is one, and the name. Shared keys sort before owned keys.
 #[derive(Clone)]
 pub(crate) enum Key {
     Short { len: u8, bytes: [u8; INLINE] },
@@ -49,7 +49,7 @@ impl Key {
         key
     }
 
-    /// Returns the key of the record with this checksum.
+    /// Returns the key under which the retirement record with this checksum is stored.
     pub(crate) fn of_record(checksum: [u8; 8]) -> Self {
         let mut bytes = [0; INLINE];
         bytes[..RECORD_PREFIX.len()].copy_from_slice(RECORD_PREFIX);
@@ -61,7 +61,7 @@ impl Key {
         matches!(self, Self::Short { len, bytes } if usize::from(*len) == RECORD_KEY_LEN && bytes.starts_with(RECORD_PREFIX))
     }
 
-    /// Whether the committee or the tasks depend on the key. Such keys have room of their own.
+    /// Whether the committee, tasks or access control depend on this key. The store reserves capacity for such keys.
     pub(crate) fn is_reserved(&self) -> bool {
         match self.owner() {
             Some(_) => matches!(self.name(), WORK | CARD | OPINIONS) || self.name().starts_with(ACCESS),
@@ -85,7 +85,7 @@ impl Key {
         self.owner().map_or(Scope::Shared, Scope::Own)
     }
 
-    /// Returns the key as the application knows it.
+    /// Returns the name that the application uses, without the scope prefix.
     pub(crate) fn name(&self) -> &[u8] {
         &self.bytes()[if self.owner().is_some() { 17 } else { 1 }..]
     }
@@ -94,7 +94,8 @@ impl Key {
     pub(crate) fn range(scope: Scope, prefix: &[u8]) -> KeyRange {
         let low = Self::new(scope, prefix).bytes().to_vec();
         let mut high = low.clone();
-        // Find the lowest string above all that begin with `low`. The first byte is never 255, so there is one.
+        // Find the smallest string that is greater than all strings starting with `low`. It exists because the
+        // scope byte is never 255.
         while let Some(last) = high.pop() {
             if last < u8::MAX {
                 high.push(last + 1);

@@ -1,20 +1,21 @@
-//! The meanings of an item's expiry time.
+//! Interprets the expiry time of a key in the key-value store.
 //!
-//! Two lifetimes of thousands of years are reserved. Members of version 0.1.4 or older count them down, store them and pass
-//! them on as they do all others. A new field would not reach a member through them.
+//! Two TTLs of thousands of years are reserved, to mark ephemeral keys and deletions. Members of version 0.1.4 or older
+//! count these down, persist them and forward them like any other TTL, whereas they would drop a new field.
 
 use core::time::Duration;
 
 use super::item::Item;
 use crate::time::Instant;
 
-/// The lifetime of an own key that ends with the run of its owner.
+/// The reserved TTL of an ephemeral key, which is deleted when its owner's process stops.
 pub(in crate::kv) const THIS_RUN: Duration = Duration::from_millis(1 << 47);
-/// The lifetime that a deleted key gets. Its rest tells the age of the deletion, also after a restart or at a new member.
+/// The reserved TTL of a deleted key. The elapsed part gives the age of the deletion, even after a restart or on a new
+/// member.
 const DELETED: Duration = Duration::from_millis(1 << 46);
-/// A reserved lifetime is recognised for this time, about 140 years.
+/// A reserved TTL is still recognised after it has counted down by this much, which is about 140 years.
 const TOLERANCE: Duration = Duration::from_millis(1 << 42);
-/// The age of a younger deletion is not sent.
+/// The age of a deletion is only sent to other members once it reaches this threshold.
 const MIN_AGE: Duration = Duration::from_secs(30);
 
 fn is_reserved(item: &Item, lifetime: Duration, now: Instant) -> bool {
@@ -25,7 +26,8 @@ pub(in crate::kv) fn ends_with_run(item: &Item, now: Instant) -> bool {
     is_reserved(item, THIS_RUN, now)
 }
 
-/// Whether an item is a typed key that has expired. A plain value is removed instead.
+/// Whether the item is a typed key, such as a counter or set, that has expired. Expired plain values are removed
+/// instead of being retained.
 pub(in crate::kv) fn is_hidden(item: &Item, now: Instant) -> bool {
     cfg!(feature = "values")
         && item.expires.is_some_and(|at| at <= now)
@@ -33,12 +35,13 @@ pub(in crate::kv) fn is_hidden(item: &Item, now: Instant) -> bool {
         && item.is_visible()
 }
 
-/// Whether readers see a value in an item.
+/// Whether the item has a value that readers can see, meaning that it is neither deleted nor expired.
 pub(in crate::kv) fn is_shown(item: &Item, now: Instant) -> bool {
     item.is_visible() && !is_hidden(item, now)
 }
 
-/// Starts the age of an item without a value, unless it has one. An item with a value has none.
+/// Starts tracking the age of a deleted item, unless it is already tracked. Clears the age if the item has a value
+/// again.
 pub(in crate::kv) fn start_age(item: &mut Item, now: Instant) {
     let has_age = is_reserved(item, DELETED, now);
     if has_age == item.is_visible() {
@@ -46,12 +49,12 @@ pub(in crate::kv) fn start_age(item: &mut Item, now: Instant) {
     }
 }
 
-/// Returns the time since a key was deleted. None if it has a value.
+/// Returns the time since the key was deleted, or `None` if it has a value.
 pub(in crate::kv) fn age(item: &Item, now: Instant) -> Option<Duration> {
     item.expires.filter(|_| is_reserved(item, DELETED, now)).map(|at| (now + DELETED).since(at))
 }
 
-/// Returns the expiry time to send.
+/// Returns the expiry time to send to other members, which omits the age of a recent deletion.
 pub(in crate::kv) fn sent_expiry(item: &Item, now: Instant) -> Option<Instant> {
     item.expires.filter(|_| age(item, now).is_none_or(|age| age >= MIN_AGE))
 }

@@ -1,4 +1,5 @@
-//! The state of a replica: keys, their contents, the causal context, and the merge of received entries.
+//! The data structures of a key-value replica: the keys and their contents, the causal context (the set of writes
+//! seen), and the merge logic for received entries.
 
 pub(super) mod content;
 pub(super) mod context;

@@ -1,4 +1,5 @@
-//! Storage of *remains*: tombstones, and typed keys that expiry has hidden. They are rarely read, so they stay encoded.
+//! Storage for the *dead entries* of the key-value store: tombstones, and expired counters, sets and other typed keys.
+//! They are rarely read, so they are kept in encoded form.
 
 use alloc::boxed::Box;
 
@@ -10,13 +11,13 @@ use super::key::Key;
 use crate::budget::KEY_SLOT_BYTES;
 use crate::time::Instant;
 
-/// The remains of one key.
+/// A tombstone or an expired entry.
 #[derive(Debug)]
 pub(crate) struct Remnant {
     pub(in crate::kv) key: Key,
     encoded: Box<[u8]>,
     pub(in crate::kv) expires: Instant,
-    /// The time of the next check whether it may be forgotten.
+    /// When to check next whether the entry can be garbage-collected.
     check_at: Instant,
     pub(in crate::kv) is_hidden: bool,
 }
@@ -37,12 +38,13 @@ impl Remnant {
 
 #[derive(Debug, Default)]
 pub(crate) struct Remains {
-    /// The numbers rise with each insertion, and wrap around.
+    /// The entries by sequence number. The number increases with each insertion and wraps around.
     by_number: BTreeMap<u32, Remnant>,
     numbers: BTreeMap<Key, u32>,
-    /// The tombstones, by the time of their next check.
+    /// The tombstones, ordered by the time of their next garbage collection check.
     checks: BTreeSet<(Instant, u32)>,
-    /// The hidden keys, by the time of their first check. That is the order in which they were hidden.
+    /// The expired entries, ordered by the time of their first garbage collection check, which is also their order of
+    /// expiry.
     hidden: BTreeSet<(Instant, u32)>,
     next_number: u32,
     bytes: usize,
@@ -54,23 +56,23 @@ impl Remains {
         self.by_number.len()
     }
 
-    /// The number of hidden keys.
+    /// Returns the number of expired entries.
     pub(in crate::kv) fn hidden(&self) -> usize {
         self.hidden.len()
     }
 
-    /// Approximate memory of the hidden keys.
+    /// Returns the approximate memory used by expired entries, in bytes.
     pub(in crate::kv) fn hidden_bytes(&self) -> usize {
         self.hidden_bytes
     }
 
-    /// Returns the key that was hidden first, with the earliest time at which it may be purged.
+    /// Returns the oldest expired entry and the earliest time at which it may be purged.
     pub(in crate::kv) fn oldest_hidden(&self) -> Option<(Instant, &Remnant)> {
         let (at, number) = self.hidden.first()?;
         Some((*at, self.at(*number)?))
     }
 
-    /// Approximate memory.
+    /// Returns the approximate memory used by all dead entries, in bytes.
     pub(in crate::kv) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -83,7 +85,7 @@ impl Remains {
         self.by_number.get(&number)
     }
 
-    /// Returns the remains from `number` on, each with its own number.
+    /// Returns the entries whose sequence number is at least `number`, each with its sequence number.
     pub(in crate::kv) fn from(&self, number: u32) -> impl Iterator<Item = (u32, &Remnant)> {
         self.by_number.range(number..).map(|(number, remnant)| (*number, remnant))
     }
@@ -96,12 +98,12 @@ impl Remains {
         self.checks.first().map(|(at, _)| *at)
     }
 
-    /// Returns the tombstone whose check is next, if that is due.
+    /// Returns the next tombstone to check for garbage collection, if its check is due.
     pub(in crate::kv) fn due(&self, now: Instant) -> Option<&Remnant> {
         self.checks.first().filter(|(at, _)| *at <= now).and_then(|(_, number)| self.at(*number))
     }
 
-    /// Puts the next check off.
+    /// Reschedules the earliest tombstone check to `until`.
     pub(super) fn postpone(&mut self, until: Instant) {
         let Some((at, number)) = self.checks.first().copied() else { return };
         self.checks.remove(&(at, number));
@@ -111,7 +113,7 @@ impl Remains {
         }
     }
 
-    /// Adds the remains of a key that has none, and returns their number.
+    /// Inserts a dead entry and returns its sequence number. The key must not already have one.
     pub(super) fn insert(&mut self, key: &Key, item: &Item, check_at: Instant) -> u32 {
         while self.by_number.contains_key(&self.next_number) {
             self.next_number = self.next_number.wrapping_add(1);

@@ -1,5 +1,7 @@
-//! Locations of the writes that keys show, by writer and counter. Counters are mostly consecutive, so up to 64 of them
-//! share one place in the tree. An entry then takes 5 bytes instead of 35.
+//! An index from each write (a writer and a counter) to the key that references it.
+//!
+//! Counters are mostly consecutive, so they are grouped into chunks of 64 that share one B-tree entry. This reduces the
+//! memory per write from 35 bytes to 5.
 
 use alloc::sync::Arc;
 
@@ -9,20 +11,20 @@ use gossip_reconcile::Slot;
 
 use crate::identity::Identity;
 
-/// Number of counters in a chunk, one bit for each.
+/// The number of counters per chunk. Each corresponds to one bit in the chunk's bitmaps.
 const CHUNK: u64 = 64;
-/// Memory of a writer with the first node of its tree.
+/// Approximate memory per writer, including the first node of its B-tree.
 pub(super) const WRITER_BYTES: usize = if cfg!(feature = "fast") { 700 } else { 256 };
 
-/// Location of a write.
+/// Where the key that references a write is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::kv) enum EntryPlace {
     Live(Slot),
-    /// Number of a tombstone or a hidden key.
+    /// The sequence number of a tombstone or an expired entry.
     Deleted(u32),
 }
 
-/// The writes that keys show, with their locations.
+/// Maps each write that a key references to the location of that key.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Shown {
     writers: BTreeMap<Identity, Writes>,
@@ -30,19 +32,19 @@ pub(in crate::kv) struct Shown {
 
 #[derive(Debug)]
 struct Writes {
-    /// Shared by all entries of the writer.
+    /// The writer's interned identity, which all of its entries share.
     name: Arc<Identity>,
-    /// Chunks by number.
+    /// The chunks, keyed by `counter / CHUNK`.
     chunks: BTreeMap<u64, Chunk>,
 }
 
 #[derive(Debug, Default)]
 struct Chunk {
-    /// Counters that are present.
+    /// Bitmap of the counters that are present.
     shown: u64,
-    /// Those of them that belong to remains.
+    /// Bitmap of the present counters that belong to tombstones or expired entries.
     deleted: u64,
-    /// Slots, or numbers of remains, of the present counters, in their order.
+    /// For each present counter in ascending order, the slot of its key or the sequence number of its dead entry.
     places: SmallVec<[u32; 4]>,
 }
 
@@ -79,12 +81,12 @@ impl Shown {
         }
     }
 
-    /// Returns a writer's identity, which all its entries share.
+    /// Returns the interned identity of a writer, or a new allocation if the writer is not indexed.
     pub(in crate::kv) fn name(&self, writer: Identity) -> Arc<Identity> {
         self.writers.get(&writer).map_or_else(|| Arc::new(writer), |writes| Arc::clone(&writes.name))
     }
 
-    /// Returns a writer's writes from `first` to `last`, both included, ascending.
+    /// Returns the writer's indexed writes in `first..=last`, in ascending order.
     pub(in crate::kv) fn range(
         &self,
         writer: Identity,
@@ -102,7 +104,7 @@ impl Shown {
 }
 
 impl Chunk {
-    /// Returns the index in `places` for a counter.
+    /// Returns the index into `places` for the counter at position `bit`.
     fn rank(&self, bit: u64) -> usize {
         (self.shown & ((1 << bit) - 1)).count_ones() as usize
     }

@@ -1,4 +1,5 @@
-//! Estimates the memory of keys. The estimate follows a key's content, so that it is equal at all members.
+//! Estimates the memory used by keys in the key-value store. The estimate depends only on a key's content, so all
+//! members compute the same value.
 
 use gossip_crdt::{Codec as _, Dot};
 
@@ -7,30 +8,30 @@ use super::key::Key;
 use crate::budget::KEY_SLOT_BYTES;
 use crate::identity::Identity;
 
-/// Memory of a write that a set, a map or a counter holds, beyond its encoding.
+/// The memory overhead of each write in a set, map or counter, in addition to its encoded size.
 const DOT_BYTES: usize = 192;
-/// Number of a key's former writers that count as part of its slot. Members forget them at different times.
+/// The number of past writers per key that are not charged separately, because members prune them at different times.
 const FREE_FORMER_WRITERS: usize = 2;
 
-/// The room that keys with content take. The bytes are 0 unless the store counts them.
+/// The space used by keys that have content. `bytes` is 0 unless memory accounting is enabled.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Size {
     pub(crate) keys: usize,
     pub(crate) bytes: usize,
 }
 
-/// Approximate memory of a key with content.
+/// Returns the approximate memory used by a key that has content.
 pub(super) fn memory_of(key: &Key, item: &Item) -> usize {
     let content = match lasting_value(item) {
         Some((.., value)) if key.is_record() => 2 * (size_of::<Item>() + DOT_BYTES + value.len()),
         Some((.., value)) => key.as_ref().len() + value.len(),
-        // Expiring keys are in a further tree, whose nodes may be half empty.
+        // Keys with a TTL are also stored in a second B-tree, whose nodes may be half empty.
         None => 2 * (key.as_ref().len() + size_of::<Item>()) + item.content().size() + counted_writes(item) * DOT_BYTES,
     };
     KEY_SLOT_BYTES + content + item.past().count().saturating_sub(FREE_FORMER_WRITERS) * size_of::<Dot<Identity>>()
 }
 
-/// Returns the number of writes that an item shows. A total and its start record count as one.
+/// Returns the number of writes that an item references. A counter total and its start record count as one write.
 fn counted_writes(item: &Item) -> usize {
     #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
     let mut writes = item.dots().len();

@@ -1,8 +1,8 @@
-//! Causal stability: which writes every member is known to have seen. After that no member can offer what they replaced
-//! as news, and tombstones may be forgotten.
+//! Tracks causal stability in the key-value store. A write is *stable* once every member is known to have seen it. No
+//! member can then reintroduce a value that the write superseded, so its tombstone can be garbage-collected.
 //!
-//! No messages are sent for this. The node numbers the states of its map. A member has seen everything up to a number
-//! if its fingerprint equals the one that this node had then, or if its context covers this node's.
+//! This needs no extra messages. The node numbers the successive states of its replica. Another member has *reached* a
+//! state if it reports the fingerprint of that state, or if its causal context includes all writes of that state.
 
 use core::time::Duration;
 
@@ -17,31 +17,33 @@ use crate::protocol::Cx;
 use crate::time::Instant;
 use crate::wire::kv::ContextPage;
 
-/// Minimum time between two checks of all members.
+/// Minimum interval between scans of all members' progress.
 const PERIOD: Duration = Duration::from_secs(1);
-/// Number of former fingerprints that are remembered.
+/// The number of recent fingerprints to retain.
 const MAX_FORMER: usize = 64;
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Stability {
-    /// Number of the current state. `former` has the fingerprints of the last states with their numbers.
+    /// The number of the current state. `former` holds the fingerprints and numbers of the most recent states.
     number: u64,
     former: VecDeque<(u64, u64)>,
-    /// Number of the last state that each member is known to have seen.
+    /// The number of the latest state that each member is known to have reached.
     seen: BTreeMap<Identity, u64>,
-    /// A state that not all members have reached: its number, and the counter seen of each writer.
+    /// The next candidate for stability, which some members have not reached yet: its state number and its version
+    /// vector.
     next: Option<(u64, BTreeMap<Identity, u64>)>,
-    /// The counter seen of each writer in the last state that all members have reached, which is number `reached`.
+    /// The version vector of the latest state that all members have reached. `reached` is the number of that state.
     stable: BTreeMap<Identity, u64>,
     reached: u64,
-    /// When `next` began, and when the state `reached` did.
+    /// When `next` was captured. `reached_began` is the same time for the latest stable state.
     began: Instant,
     reached_began: Instant,
-    /// The members that `next` was still waiting for after `membership.forget_after`. It waits for no later ones, or
-    /// members that come and go would hold it up for ever.
+    /// The members that had still not reached `next` after `membership.forget_after`. Members that join later are
+    /// ignored, or continuous churn would block stability forever.
     awaited: Option<BTreeMap<Identity, u64>>,
     tended: Instant,
-    /// The last time at which a member was down, had left, or had just arrived, and whether that was the last check.
+    /// The last time at which a member was down, had left or had just joined. `has_absence` is true if that was the
+    /// case at the latest check.
     absence_at: Instant,
     has_absence: bool,
     /// The number of live members at the last check.
@@ -58,18 +60,20 @@ impl Stability {
         self.stable.get(&writer).copied().unwrap_or(0)
     }
 
-    /// Whether all members have reached a state that this node had after this time.
+    /// Whether all members have reached the current state, or one that was captured after `time`.
     pub(in crate::kv) fn has_heard_all_since(&self, time: Instant) -> bool {
         self.reached_began > time || self.reached == self.number
     }
 
-    /// Like [`Self::has_heard_all_since`], but also waits for members that have left, and for those that arrived since.
+    /// Like [`Self::has_heard_all_since`], but also waits for members that have left or that joined after `time`.
     pub(in crate::kv) fn has_heard_everyone_since(&self, time: Instant) -> bool {
         !self.has_absence && self.has_heard_all_since(time.max(self.absence_at))
     }
 
-    /// Records the number of known and of live members. Earlier states were reached without the members that were absent,
-    /// so if hidden keys are waiting, the end of an absence begins a new state that they must reach too.
+    /// Records the numbers of known and live members.
+    ///
+    /// Absent members did not confirm the earlier states. If expired entries are waiting to be purged when the absence
+    /// ends, a new state is started so that the returning members must confirm it too.
     fn record_members(&mut self, now: Instant, known: usize, live: usize, has_hidden_keys: bool) {
         let were_keys_waiting = self.has_absence && has_hidden_keys;
         self.has_absence = known > live || live > self.live_members.max(1);
@@ -82,12 +86,13 @@ impl Stability {
         }
     }
 
-    /// Whether this node has had a fingerprint lately.
+    /// Whether this node's replica recently had the fingerprint `summary`.
     pub(in crate::kv) fn has_had(&self, summary: u64) -> bool {
         self.former.iter().any(|(former, _)| *former == summary)
     }
 
-    /// Notes a member whose page covers the awaited state. Under constant writes its fingerprint may never show that.
+    /// Records that a member has reached the candidate state if its context page includes all writes of that state.
+    /// Under continuous writes, its fingerprint may never match.
     pub(in crate::kv) fn has_page(&mut self, member: Identity, page: &ContextPage<'_>) {
         let Some((number, awaited)) = &self.next else { return };
         let mut listed = page.writers.iter();
@@ -100,15 +105,15 @@ impl Stability {
         }
     }
 
-    /// Notes that a member has seen all that this node has.
+    /// Records that a member has seen every write that this node has seen.
     pub(in crate::kv) fn has_all(&mut self, member: Identity) {
-        // If all members have seen everything, there is nothing to keep.
+        // If the current state is already stable, there is no progress to track.
         if self.number > self.reached {
             self.seen.insert(member, self.number);
         }
     }
 
-    /// Notes the fingerprint that a member reports.
+    /// Records a member's progress if the fingerprint that it reports matches one of this node's recent states.
     pub(in crate::kv) fn has(&mut self, member: Identity, summary: u64) {
         if self.number == self.reached {
             return;
@@ -119,7 +124,7 @@ impl Stability {
         }
     }
 
-    /// Begins a new state if the fingerprint has changed.
+    /// Starts a new state if the fingerprint has changed.
     fn note(&mut self, summary: u64) {
         if self.former.back().map_or(0, |(last, _)| *last) != summary {
             self.number += 1;
@@ -132,13 +137,14 @@ impl Stability {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Notes the current fingerprint before another member's report is compared with it.
+    /// Records the current fingerprint, so that the fingerprints of other members can be matched against it.
     pub(in crate::kv) fn record_fingerprint(&mut self) {
         let summary = self.fingerprint();
         self.stability.note(summary);
     }
 
-    /// Checks how far all members have come. Those that left or were forgotten hold nothing up.
+    /// Advances the stable state if all members have reached the candidate. Members that have left or were removed from
+    /// the member list are ignored.
     pub(in crate::kv) fn update_stability(&mut self, cx: &Cx<'_, P>) {
         self.record_fingerprint();
         let me = cx.me.id;

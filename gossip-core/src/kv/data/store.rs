@@ -1,5 +1,5 @@
-//! Storage of the key-value store: keys with content, in an index that can be compared with another member's, and the
-//! remains of deleted and expired keys.
+//! The in-memory storage of the key-value store. Keys with content are kept in an index that supports set
+//! reconciliation with other members. Tombstones and expired entries (*dead entries*) are kept separately.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -22,42 +22,45 @@ use crate::wire::ClusterKey;
 use crate::wire::kv::inquiry::Fate;
 use crate::wire::kv::{Entry, State};
 
-/// The place of a plain value that needs no merge.
+/// Where to store a plain value that needs no merge.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PlainPlace {
     New,
     Replaces(Slot),
 }
 
-/// All that is known of every key.
+/// The state of every key in the replica.
 #[derive(Debug)]
 pub(crate) struct Store {
     hashes: ClusterKey,
-    /// Keys with content.
+    /// The keys that have content.
     index: Index<Key>,
-    /// State of the keys in `index`, by slot.
+    /// The items of the keys in `index`, indexed by slot.
     items: Vec<Option<Held>>,
     remains: Remains,
-    /// Location of every write that a key shows. Nothing is left of any other write.
+    /// Maps each write that a key references to that key. No data is retained for other writes.
     shown: Shown,
-    /// The number of writes that keys in `index` show, and that hidden keys show.
+    /// The number of writes referenced by keys in `index`. `hidden_writes` is the same count for expired entries.
     indexed_writes: usize,
     hidden_writes: usize,
     expiring: BTreeSet<(Instant, Key)>,
-    /// Sum of the hashes of all writes that keys in `index` show. `deleted_sum` is the same sum for tombstones.
+    /// The sum of the hashes of all writes referenced by keys in `index`. `deleted_sum` is the same sum for
+    /// tombstones.
     fingerprint: u64,
     deleted_sum: u64,
-    /// Number of keys that the application sees.
+    /// The number of keys that are visible to the application.
     live: usize,
-    /// Number of keys in `index` without a value.
+    /// The number of keys in `index` that are deleted but still record counter totals.
     deleted_counters: usize,
     reserved: Size,
     revision: u64,
-    /// The keys that changed since they were last taken, if that is tracked. A key may be there several times.
+    /// The keys modified since the last call to `take_changed`, possibly with duplicates. `None` if changes are not
+    /// tracked.
     changed: Option<Vec<Key>>,
-    /// Adds a key to them. It is a pointer, so that a program without a journal does not link that code.
+    /// Appends a key to `changed`. This is a function pointer so that programs without a journal do not link the
+    /// code.
     push_changed: fn(&mut Vec<Key>, &Key),
-    /// The sum of [`memory_of`] over the keys in `index`, if bytes are counted.
+    /// The sum of [`memory_of`] over the keys in `index`, or `None` if memory accounting is disabled.
     content_bytes: Option<usize>,
 }
 
@@ -87,30 +90,31 @@ impl Store {
         }
     }
 
-    /// Begins to count bytes. The store must be empty.
+    /// Enables memory accounting. The store must be empty.
     pub(crate) fn count_bytes(&mut self) {
         self.content_bytes = Some(0);
     }
 
-    /// Returns the room that the keys with content take, with their writers.
+    /// Returns the space used by keys that have content, including the overhead of their writers.
     pub(crate) fn size(&self) -> Size {
         let writers = self.shown.writers().min(self.indexed_writes);
         Size { keys: self.index.len(), bytes: self.content_bytes.map_or(0, |bytes| bytes + writers * WRITER_BYTES) }
     }
 
-    /// Returns the part of that room that reserved keys take.
+    /// Returns the part of [`Self::size`] that is used by reserved keys.
     pub(crate) fn reserved(&self) -> Size {
         self.reserved
     }
 
-    /// Approximate memory with the remains, or 0 if bytes are not counted. The slot of a removed key stays allocated.
+    /// Returns the approximate total memory, or 0 if memory accounting is disabled. This includes dead entries and the
+    /// slots of removed keys, which stay allocated.
     pub(crate) fn memory(&self) -> usize {
         let free_slots = self.items.len() - self.index.len();
         let rest = self.remains.bytes() + free_slots * KEY_SLOT_BYTES + self.shown.writers() * WRITER_BYTES;
         self.content_bytes.map_or(0, |bytes| bytes + rest)
     }
 
-    /// Returns about how much [`Self::size`] would grow with this content of a key.
+    /// Estimates how much [`Self::size`] would grow if `item` were stored under `key`.
     pub(crate) fn growth(&self, key: &Key, item: &Item) -> Size {
         let held = self.get(key);
         let bytes_before = held.map_or(0, |held| self.bytes_held(key, held));
@@ -126,7 +130,7 @@ impl Store {
         &self.remains
     }
 
-    /// Puts off the next check of a tombstone.
+    /// Reschedules the earliest tombstone check to `until`.
     pub(crate) fn postpone_check(&mut self, until: Instant) {
         self.remains.postpone(until);
     }
@@ -139,7 +143,7 @@ impl Store {
         &self.index
     }
 
-    /// Returns a key that has content.
+    /// Returns a key's stored item, unless it is a tombstone or an expired entry.
     pub(crate) fn get(&self, key: &Key) -> Option<&Held> {
         self.at(self.index.slot(key.as_ref())?)
     }
@@ -148,12 +152,12 @@ impl Store {
         self.items.get(slot.index())?.as_ref()
     }
 
-    /// Whether anything is known of a key. Its remains count.
+    /// Whether the store has any state for the key, including a tombstone or an expired entry.
     pub(crate) fn contains(&self, key: &Key) -> bool {
         self.index.slot(key.as_ref()).is_some() || self.remains.get(key).is_some()
     }
 
-    /// Returns a key's item, which may be a tombstone or expired.
+    /// Returns a key's item, which may be a tombstone or an expired entry.
     pub(crate) fn view(&self, key: &Key) -> Option<Cow<'_, Item>> {
         match self.get(key) {
             Some(held) => Some(held.view()),
@@ -166,49 +170,49 @@ impl Store {
         if self.is_hidden(key) { None } else { self.view(key) }
     }
 
-    /// Like [`Self::view`], but returns a copy that can be changed.
+    /// Like [`Self::view`], but returns an owned copy.
     pub(crate) fn open(&self, key: &Key) -> Option<Item> {
         self.view(key).map(Cow::into_owned)
     }
 
-    /// Returns the writes that a key or its remains show.
+    /// Returns the writes that a key references, even if it is deleted or expired.
     pub(crate) fn dots(&self, key: &Key) -> SmallVec<[Dot<Identity>; 2]> {
         self.get(key).map_or_else(|| self.open(key).unwrap_or_default().dots(), Held::dots)
     }
 
-    /// Whether a key or its remains show this write.
+    /// Whether any key, including a deleted or expired one, references this write.
     pub(crate) fn holds(&self, dot: &Dot<Identity>) -> bool {
         self.shown.get(dot).is_some()
     }
 
-    /// Whether that holds for all writes from `first` to `last`.
+    /// Whether [`Self::holds`] is true for all of the writer's writes from `first` to `last`.
     pub(crate) fn holds_all(&self, writer: Identity, first: u64, last: u64) -> bool {
         self.shown.range(writer, first, last).count() as u64 > last - first
     }
 
-    /// Returns the first such write from `first` on.
+    /// Returns the counter and status of the writer's first referenced write whose counter is at least `first`.
     pub(crate) fn next_shown(&self, writer: Identity, first: u64) -> Option<(u64, Fate)> {
         let (counter, place) = self.shown.range(writer, first, u64::MAX).next()?;
         let EntryPlace::Deleted(number) = place else { return Some((counter, Fate::Held)) };
         Some((counter, if self.remains.at(number)?.is_hidden { Fate::Dropped } else { Fate::Gone }))
     }
 
-    /// The number of writes that keys show, without tombstones.
+    /// Returns the number of writes that keys reference, excluding tombstones.
     pub(crate) fn shown_writes(&self) -> usize {
         self.indexed_writes + self.hidden_writes
     }
 
-    /// Returns the key that shows this write, and what is known of it.
+    /// Returns the key that references this write, along with its item.
     pub(crate) fn find(&self, version: &Version) -> Option<(&Key, Cow<'_, Item>)> {
         self.show(self.shown.get(&version.dot())?)
     }
 
-    /// Whether a key or its remains show any write of this writer.
+    /// Whether any key, including a deleted or expired one, references a write by `writer`.
     pub(crate) fn shows(&self, writer: Identity) -> bool {
         self.shown.has(writer)
     }
 
-    /// The number of such writers.
+    /// Returns the number of writers whose writes are still referenced by a key.
     pub(crate) fn shown_writers(&self) -> usize {
         self.shown.writers()
     }
@@ -220,8 +224,8 @@ impl Store {
         }
     }
 
-    /// Returns the keys that show writes of a writer from `first` to `last`, both included. Each key comes once, with
-    /// the first of these writes that it shows. That counter ascends.
+    /// Returns the keys that reference any of the writer's writes in `first..=last`. Each key is returned once,
+    /// with the lowest such counter, in ascending counter order.
     pub(crate) fn written(
         &self,
         writer: Identity,
@@ -233,7 +237,8 @@ impl Store {
         shown.filter(move |(counter, _, item)| !item.shows_any(writer, first, *counter))
     }
 
-    /// Returns the first of those keys as entries, as long as they hold plain values. Nothing is copied.
+    /// Like [`Self::written`], but returns wire entries without copying, and stops at the first key that is not a
+    /// single plain value.
     pub(crate) fn written_plainly(&self, writer: Identity, first: u64, last: u64) -> impl Iterator<Item = Entry<'_>> {
         self.shown.range(writer, first, last).map_while(move |(counter, place)| {
             let EntryPlace::Live(slot) = place else { return None };
@@ -244,7 +249,8 @@ impl Store {
         })
     }
 
-    /// Replaces what is known of a key. Remains come with the time of their first check.
+    /// Replaces a key's item. For a tombstone or an expired entry, `check_at` must be the time of its first garbage
+    /// collection check. Otherwise it must be `None`.
     pub(crate) fn put(&mut self, key: &Key, item: Item, check_at: Option<Instant>) {
         let slot = self.take_out(key);
         self.revision += 1;
@@ -282,7 +288,7 @@ impl Store {
         dots.iter().for_each(|dot| self.shown.insert(dot, place));
     }
 
-    /// Adds a key with content to the sums, or subtracts it.
+    /// Updates the store's totals for a key that has content. `apply` either adds or subtracts.
     fn count(&mut self, key: &Key, held: &Held, writes: usize, apply: fn(&mut usize, usize)) {
         let bytes = self.bytes_held(key, held);
         let is_visible = held.is_visible();
@@ -298,7 +304,7 @@ impl Store {
         }
     }
 
-    /// Lets a key expire sooner, but not before `now`. Returns false unless it has a value that expires.
+    /// Moves a key's expiry earlier by `time`, but not before `now`. Returns false if the key has no value or no TTL.
     pub(crate) fn shorten_lifetime(&mut self, key: &Key, time: Duration, now: Instant) -> bool {
         let item = self.get(key).map(Held::open).filter(|item| item.is_visible() && item.expires.is_some());
         let Some(mut item) = item else { return false };
@@ -307,8 +313,9 @@ impl Store {
         true
     }
 
-    /// Returns the place for a plain value, if its key is unknown or holds only an earlier plain value of its writer.
-    /// `None` also if bytes are counted, which only [`Self::put`] does.
+    /// Returns where to store a plain value on the fast path, which requires that the key is new or holds only an
+    /// earlier plain value from the same writer. Returns `None` if memory accounting is enabled, because only
+    /// [`Self::put`] implements it.
     pub(crate) fn plain_place(&self, key: &Key, write: &Dot<Identity>, max_entries: usize) -> Option<PlainPlace> {
         if self.content_bytes.is_some() || key.is_record() || key.is_reserved() {
             return None;
@@ -320,8 +327,8 @@ impl Store {
         (**writer == write.writer && *counter < write.counter).then_some(PlainPlace::Replaces(slot))
     }
 
-    /// Stores a plain value at its place. The effect is that of [`Self::put`], with less work. Returns the write
-    /// that the value replaces.
+    /// Stores a plain value at `place`. This is equivalent to [`Self::put`], but faster. Returns the write that was
+    /// superseded, if any.
     pub(crate) fn put_plain(
         &mut self,
         place: PlainPlace,
@@ -374,12 +381,12 @@ impl Store {
         }
     }
 
-    /// Number of changed keys. Some may count several times.
+    /// Returns the number of recorded key changes. The same key may be counted more than once.
     pub(crate) fn changed(&self) -> usize {
         self.changed.as_ref().map_or(0, Vec::len)
     }
 
-    /// Takes the changed keys, ascending.
+    /// Returns the changed keys in ascending order without duplicates, and clears the list.
     pub(crate) fn take_changed(&mut self) -> Vec<Key> {
         let mut keys = self.changed.as_mut().map(core::mem::take).unwrap_or_default();
         drop_repeated(&mut keys);
@@ -390,12 +397,12 @@ impl Store {
         !self.expiring.is_empty()
     }
 
-    /// Returns the keys that will expire.
+    /// Returns the keys that have a TTL.
     pub(crate) fn expiring_keys(&self) -> Vec<Key> {
         self.expiring.iter().map(|(_, key)| key.clone()).collect()
     }
 
-    /// Removes what is known of a key, but keeps its slot in the index.
+    /// Removes a key's item. If the key has a slot in the index, the slot is kept and returned.
     fn take_out(&mut self, key: &Key) -> Option<Slot> {
         let slot = self.index.slot(key.as_ref());
         let dots = if let Some(slot) = slot {
@@ -423,29 +430,29 @@ impl Store {
         slot
     }
 
-    /// Returns when the next entry expires or the next tombstone may be forgotten.
+    /// Returns when the next key expires or the next tombstone check is due.
     #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         crate::time::earliest([self.remains.next_check(), self.expiring.first().map(|(at, _)| *at)])
     }
 
-    /// Returns a key that has expired.
+    /// Returns a key whose TTL has elapsed but which has not been processed yet.
     pub(crate) fn expired(&self, now: Instant) -> Option<Key> {
         self.expiring.first().filter(|(at, _)| *at <= now).map(|(_, key)| key.clone())
     }
 
-    /// Returns the keys of a range that have content, ascending.
+    /// Returns the keys in `range` that have content, in ascending order.
     pub(crate) fn range(&self, range: &KeyRange) -> impl Iterator<Item = (&Key, &Held)> + use<'_> {
         self.index.range(range).filter_map(|slot| Some((self.index.key(slot)?, self.at(slot)?)))
     }
 
-    /// Returns all keys with what is known of them, remains included.
+    /// Returns all keys and their items, including tombstones and expired entries.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, Item)> {
         let live = self.range(&KeyRange::all()).map(|(key, held)| (key, held.open()));
         live.chain(self.remains.from(0).map(|(_, remnant)| (&remnant.key, remnant.open())))
     }
 
-    /// Returns the keys after `last` that have content, ascending.
+    /// Returns the keys after `last` that have content, in ascending order.
     pub(crate) fn live_after(&self, last: Option<&Key>) -> impl Iterator<Item = (&Key, &Held)> + use<'_> {
         let low = last.map(|key| [key.as_ref(), &[0]].concat()).unwrap_or_default();
         self.range(&KeyRange { low, high: None })
@@ -455,7 +462,7 @@ impl Store {
         self.live
     }
 
-    /// Number of keys, remains included.
+    /// Returns the number of keys, including tombstones and expired entries.
     pub(crate) fn len(&self) -> usize {
         self.index.len() + self.remains.len()
     }
@@ -468,12 +475,12 @@ impl Store {
         self.revision
     }
 
-    /// Equal on two members that hold the same entries.
+    /// Returns a hash that is equal on two members that hold the same entries.
     pub(crate) fn fingerprint(&self) -> u64 {
         self.fingerprint
     }
 
-    /// Equal on two members that hold the same entries and the same tombstones.
+    /// Returns a hash that is equal on two members that hold the same entries and the same tombstones.
     pub(crate) fn fingerprint_of_all(&self) -> u64 {
         self.fingerprint.wrapping_add(self.deleted_sum)
     }
@@ -482,7 +489,8 @@ impl Store {
         dots.iter().fold(0, |sum, dot| sum.wrapping_add(self.hashes.head(dot.writer, dot.counter)))
     }
 
-    /// Identifies the state of a key in the index by the writes that it shows. The first `heads` of them are its heads.
+    /// Returns the byte string that identifies a key's state in the reconciliation index. `dots` are the writes
+    /// that the key references, and the first `heads` of them are its heads.
     fn version_of(&self, dots: &[Dot<Identity>], heads: usize) -> SmallVec<[u8; 64]> {
         let mut version = SmallVec::new();
         let (heads, others) = dots.split_at(heads);
@@ -498,7 +506,7 @@ impl Store {
     }
 }
 
-/// Adds a key to the changed ones. Repeated keys are dropped before the list grows.
+/// Appends a key to the list of changed keys. A large list is deduplicated before it is reallocated.
 fn push_changed(changed: &mut Vec<Key>, key: &Key) {
     if changed.len() == changed.capacity() && changed.len() >= 1024 {
         drop_repeated(changed);

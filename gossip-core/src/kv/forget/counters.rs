@@ -1,8 +1,9 @@
-//! Frees the room of deleted counters and sketches.
+//! Reclaims the space used by deleted counters and sketches.
 //!
-//! Their deletion leaves a record of the totals. Its writer shows the key's heads to the [witnesses](super::witnesses), and
-//! each answers with its own. Once each side has merged the other's, no count builds on the record. A further write, the
-//! *purge*, then removes it at all members. Other members take that work over now and then.
+//! Deleting a counter leaves a *deletion record* of each writer's total. The member that deleted it sends the key's
+//! heads (latest writes) to the [confirmers](super::witnesses), which respond with their own heads. Once both sides
+//! have merged each other's heads, no count depends on the record, and another write, the *purge*, removes it on all
+//! members. Other members occasionally take over this work.
 
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -26,53 +27,55 @@ use crate::time::Instant;
 use crate::wire::kv::inquiry::{Inquiry, KeyHeads};
 use crate::wire::{List, NoSpace, Writer};
 
-/// The pause between two searches, and between two questions to one witness.
+/// The interval between scans for deleted counters, and between requests to the same confirmer.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The age from which a deletion is checked while there is room.
+/// The minimum age of a deletion before it is purged, unless space is low.
 const MIN_AGE: Duration = Duration::from_secs(10);
-/// The mean time between two searches of any member for the deletions of others.
+/// The mean interval, across the whole cluster, between scans that include other members' deletions.
 const TAKEOVER_INTERVAL: Duration = Duration::from_secs(10);
-/// A witness that has not answered so many questions is left alone for `SILENCE`. Versions up to 0.1.4 never answer.
+/// A confirmer that ignores this many requests is not queried again for `UNRESPONSIVE_BACKOFF`. Versions up to
+/// 0.1.4 never respond.
 const TRIES: u8 = 6;
 const SILENCE: Duration = Duration::from_secs(60);
-/// Maximum number of keys in one search, and of witnesses that are asked at once.
+/// Maximum number of keys examined per scan. `MAX_ASKED` is the maximum number of confirmers queried concurrently.
 const MAX_SEARCHED: usize = 256;
 const MAX_ASKED: usize = 64;
-/// Maximum number of heads of a key in a question.
+/// Maximum number of heads per key in a request.
 const MAX_HEADS: usize = 16;
-/// Bytes of a key in a question, besides its name and for each head.
+/// The encoded size of a key in a request, excluding its name and heads. `HEAD_BYTES` is the size of each head.
 const KEY_BYTES: usize = 4;
 const HEAD_BYTES: usize = 32;
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Purger {
-    /// The deleted counters, and the maps that are cluttered with them.
+    /// The keys that hold a deleted counter, or a map in which deleted counters take up significant space.
     keys: BTreeSet<Key>,
-    /// The last key that the present search has passed.
+    /// The last key that the current scan has examined.
     searched: Option<Key>,
-    /// Whether that search includes the deletions of other members, and when the next such search begins.
+    /// Whether the current scan includes other members' deletions. `takeover_at` is when the next such scan starts.
     takes_over: bool,
     takeover_at: Instant,
     due: Instant,
-    /// The number of the open question, and its keys.
+    /// The sequence number of the outstanding request. `checks` lists the keys in it.
     number: u32,
     checks: Vec<Check>,
-    /// The witnesses that have not answered it, each with the number of tries. A later run cannot answer for them.
+    /// The confirmers that have not responded yet, each with the number of attempts. They are identified by generation
+    /// too, because a restarted member cannot confirm on behalf of its previous run.
     unanswered: Vec<(Identity, u8)>,
-    /// The number of other members that had not left when it began.
+    /// The number of other members, excluding those that had left, when the request was created.
     members: usize,
     silent_until: BTreeMap<Identity, Instant>,
 }
 
-/// A key of the open question.
+/// The confirmation state of one key in the outstanding request.
 #[derive(Debug)]
 struct Check {
     key: Key,
     heads: Vec<Dot<Identity>>,
-    /// The writes of each deleted counter, with its witnesses.
+    /// For each deleted counter in the key, its writes and the members that must confirm its deletion.
     counts: Vec<(Context<Identity>, Witnesses)>,
     confirmed_by: BTreeSet<NodeId>,
-    /// The heads at those members.
+    /// The heads reported by the members in `confirmed_by`.
     their_heads: BTreeSet<Dot<Identity>>,
 }
 
@@ -81,12 +84,13 @@ impl Purger {
         now >= self.due && !(self.keys.is_empty() && self.checks.is_empty())
     }
 
-    /// A search sets no timer. It runs with the node's other timeouts, and before writes.
+    /// Returns a deadline only while a request is outstanding. Scans have no timer of their own; they run when another
+    /// timer fires and before writes.
     pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
         (!self.checks.is_empty()).then_some(self.due)
     }
 
-    /// Notes the new state of a key.
+    /// Adds a changed key to the purge candidates, or removes it if it no longer qualifies.
     pub(in crate::kv) fn watch<P>(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
         let deleted = item.content().deleted_counts();
         if !deleted.is_empty() && (!item.is_visible() || is_cluttered(cx, &deleted) && !is_hidden(item, cx.now)) {
@@ -97,7 +101,7 @@ impl Purger {
     }
 }
 
-/// Removes these writes.
+/// Removes the writes in `dots` from `content`.
 fn purge(content: &mut Content, dots: &Context<Identity>) {
     if !dots.is_empty() {
         content.join(&Context::new(), &Content::default(), dots);
@@ -132,7 +136,7 @@ impl<P: Peer> KvState<P> {
         Ok(())
     }
 
-    /// Answers as a witness.
+    /// Responds to a confirmation request, listing the keys whose heads this node has merged.
     pub(super) fn confirm_heads(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -143,7 +147,7 @@ impl<P: Peer> KvState<P> {
         let has_merged = |listed: &KeyHeads<'_>| {
             let covers = |head: &Dot<Identity>| match self.store.get(&key_of(listed)) {
                 Some(Held::Rich(item)) => item.covers(head),
-                // This node holds no total, or only one that has expired.
+                // This node holds no counter total for the key, or only an expired one.
                 _ => true,
             };
             heads_of(listed).is_some_and(|heads| heads.iter().all(covers))
@@ -168,7 +172,7 @@ impl<P: Peer> KvState<P> {
         Ok(())
     }
 
-    /// Takes the answer of a witness.
+    /// Handles a confirmer's response.
     pub(super) fn take_heads(
         &mut self,
         cx: &Cx<'_, P>,
@@ -190,7 +194,7 @@ impl<P: Peer> KvState<P> {
                 check.their_heads.extend(heads);
             }
         }
-        // The newest heads of a busy map may still be in flight.
+        // The latest writes to a frequently updated map may still be in flight.
         let has_all = |check: &Check| check.their_heads.iter().all(|head| self.context.contains(head));
         if purger.unanswered.is_empty() && purger.checks.iter().all(has_all) {
             purger.due = cx.now;
@@ -199,7 +203,8 @@ impl<P: Peer> KvState<P> {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Removes the deleted counters of a key that must make room, and need no witness.
+    /// Purges the deleted counters in `content` that need no confirmation from other members, but only if space is
+    /// low.
     pub(in crate::kv) fn purge_unwitnessed(&self, content: &mut Content) {
         let deleted = content.deleted_counts();
         let situation = (!deleted.is_empty()).then(|| self.situation(content, &deleted, None));
@@ -215,7 +220,7 @@ impl<P: Peer> KvMut<'_, P> {
         purge(content, &dots);
     }
 
-    /// Purges the keys whose witnesses have answered, and asks the next ones.
+    /// Purges the deleted counters that have been confirmed, and sends the next confirmation requests.
     pub(in crate::kv) fn purge_counters(&mut self) {
         self.state.purger.due = self.cx.now + INTERVAL;
         if self.check_running().is_err() {
@@ -234,7 +239,7 @@ impl<P: Peer> KvMut<'_, P> {
         }
     }
 
-    /// Fills the next question.
+    /// Scans for deleted counters to include in the next confirmation request.
     fn search(&mut self) {
         let Self { state, cx, .. } = self;
         let purger = &mut state.purger;
@@ -261,7 +266,8 @@ impl<P: Peer> KvMut<'_, P> {
             let Some(key) = purger.searched.clone() else { break };
             let Some(check) = self.check_of(key, &answers) else { continue };
             if check.heads.len() > MAX_HEADS {
-                // Many members have deleted the key at once. A write joins their heads, for the next search.
+                // Many members deleted the key concurrently. An empty write collapses their heads into one, so that the
+                // next scan can include the key.
                 self.write_purge(&check.key, &Context::new());
                 continue;
             }
@@ -282,7 +288,8 @@ impl<P: Peer> KvMut<'_, P> {
         self.state.purger.unanswered = rows.map(|index| (self.cx.table.row(index).member, 0)).collect();
     }
 
-    /// Returns the check of a key, if it is due at this node. `answers` tells which members are worth a question.
+    /// Returns the confirmation state for a key if this node should try to purge it now. `answers` indicates for
+    /// each member whether it is expected to respond.
     fn check_of(&self, key: Key, answers: &BTreeMap<NodeId, bool>) -> Option<Check> {
         let last_writer = self.state.store.get(&key)?.heads().last()?.writer.id;
         let is_own_deletion = last_writer == self.cx.me.id;
@@ -298,7 +305,7 @@ impl<P: Peer> KvMut<'_, P> {
         let deleted = item.content().deleted_counts();
         let age = age(&item, self.cx.now);
         let situation = self.situation(item.content(), &deleted, age);
-        // A live writer has the first turn.
+        // If the member that deleted the key is alive, give it time to purge the key first.
         let turns = u32::from(!situation.is_room_short) + u32::from(answers.get(&last_writer) == Some(&true));
         if age.is_some_and(|age| age < MIN_AGE * turns) {
             return None;
@@ -342,7 +349,7 @@ impl<P: Peer> KvMut<'_, P> {
                 continue;
             }
             if check.key.owner().is_some_and(|owner| owner != self.cx.me.id) {
-                // Only its owner may write the key, and that member is gone.
+                // Only the owner may write the key, and it has departed, so remove the local copy without a write.
                 if item.content().covered_by(&dots) {
                     self.state.store_item(&self.cx, &check.key, Item::default());
                 }
@@ -356,12 +363,13 @@ impl<P: Peer> KvMut<'_, P> {
         let expires = self.state.facade(self.cx.now).expires_in(key.scope(), key.name());
         let options = WriteOptions { expires, expect: None };
         self.is_upkeep = true;
-        // After a failure the key stays, and `Kv::deleted_counters` shows it.
+        // If the write fails, the key is retained and is still reported by `Kv::deleted_counters`.
         _ = self.update_with(key.scope(), key.name(), &options, |content, _| purge(content, dots));
         self.is_upkeep = false;
     }
 
-    /// Returns the writes of the counters that all their witnesses have confirmed, and that are unchanged since.
+    /// Returns the writes of the deleted counters that all required members have confirmed and that have not changed
+    /// since.
     fn confirmed(&self, check: &Check, item: &Item) -> Context<Identity> {
         let mut unchanged = Context::new();
         if !check.their_heads.iter().all(|head| item.covers(head) || self.state.is_sure(head)) {

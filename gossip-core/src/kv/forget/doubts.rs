@@ -1,9 +1,11 @@
-//! The writes that this node has seen, and whose end it cannot prove.
+//! Tracks the writes to the key-value store that this node has seen, but cannot prove were superseded.
 //!
-//! A seen write is *sure* if this node holds it, or knows that a write has replaced it. Otherwise it is *doubted*. A doubted
-//! write is not requested, but it is accepted again, and this node never reports it as gone.
+//! A seen write is *resolved* (*sure* in the wire format) if this node stores it or knows that a later write superseded
+//! it. Otherwise it is *in doubt*. This node does not request a write that is in doubt, but accepts it if it arrives
+//! again, and never reports it as superseded.
 //!
-//! The lists may also name held and unseen writes, which keeps their runs long. Those entries have no effect.
+//! The lists may also include stored and unseen writes, which keeps their counter ranges contiguous. Those entries have
+//! no effect.
 
 use alloc::vec::Vec;
 
@@ -19,18 +21,20 @@ use crate::kv::repair::sync::Range;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// The number of runs that a list keeps at least, unless a budget lowers it.
+/// The minimum capacity of a list, in counter ranges, unless a memory budget lowers it.
 pub(super) const MIN_CAPACITY: usize = 16_384;
-/// The memory of a writer in a list, counted in runs.
+/// The memory overhead of a writer in a list, expressed as an equivalent number of counter ranges.
 const RUNS_PER_WRITER: usize = 4;
-/// A batch rebuilds a list if it has at least this many runs, and the list has at most this many for each of them.
+/// A batch update rebuilds the list if the batch has at least this many ranges and the list is at most this many times
+/// larger than the batch.
 const REBUILD_RATIO: usize = 64;
 
 #[derive(Debug)]
 pub(in crate::kv) struct Doubts {
-    /// The writes that a delta has left out. The writes that replaced them may not have arrived.
+    /// The writes that an anti-entropy response omitted as superseded. The writes that superseded them may not have
+    /// arrived yet.
     pub(in crate::kv) skipped: DoubtList,
-    /// The writes that a member has dropped by its own clock. Another member may have renewed their keys.
+    /// The writes that a member discarded based on its own clock. Another member may have renewed their keys.
     pub(in crate::kv) dropped: DoubtList,
 }
 
@@ -56,12 +60,12 @@ impl Doubts {
         self.skipped.contains(dot) || self.dropped.contains(dot)
     }
 
-    /// Whether a list has any write of this writer.
+    /// Whether either list contains a write by `writer`.
     pub(in crate::kv) fn names(&self, writer: Identity) -> bool {
         self.lists().iter().any(|list| list.stretch(writer, 1) != (false, u64::MAX))
     }
 
-    /// Makes a write sure.
+    /// Marks a write as resolved by removing it from both lists.
     pub(in crate::kv) fn remove(&mut self, dot: &Dot<Identity>) {
         for list in self.lists_mut() {
             if list.contains(dot) {
@@ -71,15 +75,16 @@ impl Doubts {
     }
 }
 
-/// A bounded set of writes. Each time that it has grown by its capacity, it forgets its older half.
+/// A bounded set of writes, stored in two halves. Whenever the set has grown by `capacity` ranges, the older half
+/// is discarded and the recent half takes its place.
 #[derive(Clone, Debug, Default)]
 pub(in crate::kv) struct DoubtList {
     older: Context<Identity>,
     recent: Context<Identity>,
-    /// The number of runs by which the list has grown since `recent` began.
+    /// The number of counter ranges added since the halves were last rotated.
     growth: usize,
     pub(in crate::kv) capacity: usize,
-    /// The writes that were added or removed since the journal's last record, if there is a journal.
+    /// The writes added or removed since the last journal record, or `None` if there is no journal.
     pub(in crate::kv) changed: Option<Context<Identity>>,
 }
 
@@ -88,7 +93,7 @@ impl DoubtList {
         self.older.is_empty() && self.recent.is_empty()
     }
 
-    /// Returns the older half, and the recent one. No write is in both.
+    /// Returns the older and the recent half, which are disjoint.
     pub(in crate::kv) fn halves(&self) -> [&Context<Identity>; 2] {
         [&self.older, &self.recent]
     }
@@ -97,19 +102,20 @@ impl DoubtList {
         self.recent.contains(dot) || self.older.contains(dot)
     }
 
-    /// Whether the list has this write, or an earlier one of its writer.
+    /// Whether the list contains `last` or an earlier write by the same writer.
     pub(in crate::kv) fn has_any_through(&self, last: &Dot<Identity>) -> bool {
         self.halves().iter().any(|half| half.of(&last.writer).first().is_some_and(|run| run.0 <= last.counter))
     }
 
-    /// Returns whether the list has a write, and a counter up to which the same holds.
+    /// Returns whether the list contains a write, and a counter up to which the writer's subsequent writes give the
+    /// same result.
     pub(super) fn stretch(&self, writer: Identity, counter: u64) -> (bool, u64) {
         let older = stretch(self.older.of(&writer), counter);
         let recent = stretch(self.recent.of(&writer), counter);
         (older.0 || recent.0, older.1.min(recent.1))
     }
 
-    /// Adds the listed writes of a range to `found`.
+    /// Adds the writes that are both in the list and in the given range to `found`.
     pub(in crate::kv) fn select(&self, (writer, first, last): Range, found: &mut Context<Identity>) {
         for half in self.halves() {
             let runs = half.of(&writer);
@@ -127,7 +133,8 @@ impl DoubtList {
         self.set(range, false);
     }
 
-    /// Adds or removes many writes. One at a time, each could shift all of its writer's later runs.
+    /// Adds or removes a batch of writes. This is faster than individual updates, each of which may shift all later
+    /// ranges of its writer.
     pub(in crate::kv) fn set_all(&mut self, writes: &Context<Identity>, is_doubted: bool) {
         let runs = writes.len();
         let is_large = cfg!(feature = "fast") && runs >= REBUILD_RATIO && runs <= self.capacity;
@@ -194,14 +201,14 @@ impl DoubtList {
     }
 }
 
-/// Marks all of a writer's writes as changed, if its changes have more than `max` runs.
+/// Bounds the size of `changed` by marking all of a writer's writes as changed if it has more than `max` ranges.
 fn limit_runs(changed: &mut Context<Identity>, writer: Identity, max: usize) {
     if changed.of(&writer).len() > max {
         changed.insert_run(writer, 1, u64::MAX);
     }
 }
 
-/// Collects runs. That takes linear time if they ascend.
+/// Builds a context from counter ranges. This takes linear time if they are sorted.
 fn context_of<'a>(runs: impl Iterator<Item = (&'a Identity, u64, u64)>) -> Context<Identity> {
     let mut context = Context::new();
     runs.for_each(|(writer, first, last)| context.insert_run(*writer, first, last));
@@ -214,7 +221,7 @@ fn union(one: &Context<Identity>, other: &Context<Identity>) -> Context<Identity
     context_of(runs.into_iter())
 }
 
-/// Returns whether ascending runs have a counter, and the last counter for which the same holds.
+/// Returns whether the sorted ranges contain `counter`, and the last consecutive counter that gives the same result.
 pub(super) fn stretch(runs: &[(u64, u64)], counter: u64) -> (bool, u64) {
     match runs.get(runs.partition_point(|run| run.1 < counter)) {
         Some((first, last)) if *first <= counter => (true, *last),
@@ -224,12 +231,12 @@ pub(super) fn stretch(runs: &[(u64, u64)], counter: u64) -> (bool, u64) {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Whether this node holds a write, or knows that a write has replaced it.
+    /// Whether this node stores the write or knows that a later write superseded it.
     pub(in crate::kv) fn is_sure(&self, dot: &Dot<Identity>) -> bool {
         self.context.contains(dot) && (!self.doubts.contains(dot) || self.store.holds(dot))
     }
 
-    /// Lets the lists grow with the store, so that all its keys can expire at once.
+    /// Grows the capacity of the lists with the store, so that they do not overflow if all keys expire simultaneously.
     pub(in crate::kv) fn reserve_doubts(&mut self) {
         let needed = self.store.shown_writes() + self.store.shown_writers() * RUNS_PER_WRITER;
         for list in self.doubts.lists_mut() {
@@ -237,7 +244,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Returns the runs of a range that this node has not seen.
+    /// Returns the parts of a counter range that this node has not seen.
     pub(in crate::kv) fn unseen(&self, (writer, first, last): Range) -> SmallVec<[(u64, u64); 4]> {
         match self.context.runs(writer) {
             [] => missing(&[(first, last)], self.context.seen(writer).into_iter()),
@@ -245,14 +252,14 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Doubts writes that have become seen without their entries.
+    /// Marks writes as in doubt because they were added to the causal context without their data.
     pub(in crate::kv) fn doubt_skipped(&mut self, range: Range) {
         self.reserve_doubts();
         self.doubts.skipped.insert(range);
         self.inquirer.futile_rounds = 0;
     }
 
-    /// Marks the writes of an item that is not stored as seen. Those that were not sure stay doubted.
+    /// Marks the writes of a discarded item as seen. Any that were not already resolved are recorded as in doubt.
     pub(in crate::kv) fn pass_over(&mut self, cx: &Cx<'_, P>, item: &Item) {
         for dot in &item.dots() {
             if !self.is_sure(dot) {
@@ -262,14 +269,15 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Removes this node's copy of a key, and leaves those of other members alone.
+    /// Removes this node's copy of a key and marks its writes as in doubt, so that other members keep their copies.
     pub(in crate::kv) fn drop_and_doubt(&mut self, cx: &Cx<'_, P>, key: &Key) {
         let mut dropped = Vec::new();
         self.drop_key(cx, key, &mut dropped);
         self.doubt_dropped(dropped);
     }
 
-    /// Removes this node's copy of a key, and adds its writes to `dropped`. Pass them to [`Self::doubt_dropped`] afterwards.
+    /// Removes this node's copy of a key and appends its writes to `dropped`, which the caller must then pass to
+    /// [`Self::doubt_dropped`].
     pub(super) fn drop_key(&mut self, cx: &Cx<'_, P>, key: &Key, dropped: &mut Vec<Dot<Identity>>) {
         dropped.extend_from_slice(&self.store.dots(key));
         self.reserve_doubts();
@@ -280,7 +288,7 @@ impl<P: Peer> KvState<P> {
         if dropped.is_empty() {
             return;
         }
-        // Sorted writes are collected in linear time. A build for size has no fast sort.
+        // Sorting first lets the writes be collected in linear time. Size-optimised builds omit the sort to save code.
         if cfg!(feature = "fast") {
             dropped.sort_unstable();
         }

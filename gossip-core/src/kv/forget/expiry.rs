@@ -1,7 +1,8 @@
-//! The end of keys that expire, also while the node sleeps or is off.
+//! Expires keys whose TTL has elapsed, including during time that the node was suspended or stopped.
 //!
-//! A renewal of a typed key keeps its earlier writes, so their expiry at one member proves nothing. That member only hides
-//! the key. Each write of a plain value replaces the last one, so an expired plain value is gone.
+//! Renewing a typed key, such as a counter or set, preserves its earlier writes. Its expiry on one member therefore
+//! does not prove that those writes are obsolete, so the member only hides the key from readers. In contrast, each
+//! write of a plain value supersedes the previous one, so an expired plain value is removed.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -17,7 +18,7 @@ use crate::protocol::Cx;
 use crate::time::earliest;
 
 impl<P: Peer> KvState<P> {
-    /// Ends the keys that have expired.
+    /// Removes or hides all keys whose TTL has elapsed.
     pub(in crate::kv) fn expire(&mut self, cx: &mut Cx<'_, P>) {
         let mut dropped = Vec::new();
         while let Some(key) = self.store.expired(cx.now) {
@@ -34,14 +35,14 @@ impl<P: Peer> KvState<P> {
         self.doubt_dropped(dropped);
     }
 
-    /// Emits the event for a key that loses its value without a write.
+    /// Emits a deletion event for a key that loses its value without a write.
     pub(in crate::kv) fn emit_removal(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) {
         if let Some(head) = item.heads().last() {
             self.emit_key_event(cx, key, Version::from(head), Visibility { before: true, after: false });
         }
     }
 
-    /// Takes the earlier expiry of another member's state with the same heads.
+    /// Adopts the expiry time of another member's item if it is earlier and both items have the same heads.
     pub(in crate::kv) fn adopt_expiry(&mut self, cx: &Cx<'_, P>, key: &Key, other: &Item) {
         let Some(mut item) = self.store.view_unless_hidden(key).map(Cow::into_owned).filter(Item::is_visible) else {
             return;
@@ -52,7 +53,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Counts time that the node's clock has missed.
+    /// Reduces all TTLs by `time`, during which the node's monotonic clock was suspended.
     pub(crate) fn count_sleep(&mut self, cx: &mut Cx<'_, P>, time: Duration) {
         for key in self.store.expiring_keys() {
             self.store.shorten_lifetime(&key, time, cx.now);
@@ -60,7 +61,8 @@ impl<P: Peer> KvState<P> {
         self.expire(cx);
     }
 
-    /// Counts the time for which keys were on disk. Only the date tells it, and that may be wrong.
+    /// Reduces the TTLs of restored keys by the node's downtime. The downtime is measured by the wall clock, which may
+    /// be wrong, so keys that expire as a result are only dropped locally.
     pub(in crate::kv) fn count_absence(&mut self, cx: &mut Cx<'_, P>, keys: Vec<Key>, time: Duration) {
         let mut dropped = Vec::new();
         for key in keys.into_iter().filter(|_| !time.is_zero()) {

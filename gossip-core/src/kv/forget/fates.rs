@@ -1,4 +1,5 @@
-//! Tells another member what has become of the writes that it doubts.
+//! Responds to another member's query about the writes that it has in doubt (see `doubts`). The response gives each
+//! write's status on this node, its [`Fate`]: superseded, stored, dropped or unknown.
 
 use super::doubts::stretch;
 use crate::identity::Identity;
@@ -7,13 +8,13 @@ use crate::peer::Peer;
 use crate::wire::kv::inquiry::{Fate, Inquiry, Run, Stretch};
 use crate::wire::{NoSpace, Writer};
 
-/// Maximum number of look-ups for one answer, and for its reader.
+/// Maximum number of lookups performed to build one response, or to process one.
 pub(super) const MAX_STEPS: usize = 8192;
-/// Maximum number of writes after the first one of a stretch.
+/// Maximum number of additional writes that one run-length encoded [`Stretch`] can cover after its first.
 const MAX_FURTHER: u64 = u64::MAX >> 2;
 
 impl<P: Peer> KvState<P> {
-    /// Writes the fates of as many writes as fit. `fingerprint` is that of the member that asks.
+    /// Encodes the status of as many of the requested writes as fit in the packet. `fingerprint` is the requester's.
     pub(super) fn write_fates(
         &self,
         number: u32,
@@ -51,11 +52,11 @@ impl<P: Peer> KvState<P> {
         Ok(())
     }
 
-    /// Returns the fate of a write, and a counter up to which the writes after it share that fate.
+    /// Returns the status of a write, and a counter up to which the writer's subsequent writes have the same status.
     fn fate_from(&self, writer: Identity, counter: u64, is_same: bool) -> (Fate, u64) {
         let before_shown = match self.store.next_shown(writer, counter) {
             Some((shown, _)) if shown > counter => shown - 1,
-            // The other member holds the write too, so it needs no doubt.
+            // The fingerprints match, so the requester stores this write too and can stop tracking it.
             Some((_, Fate::Held)) if is_same => return (Fate::Gone, counter),
             Some((_, fate)) => return (fate, counter),
             None => u64::MAX,

@@ -1,9 +1,12 @@
-//! Ends the doubts about skipped writes. A node becomes sure of a write when another member is sure that it is gone, and
-//! this node has all writes of that member. The write that replaced it is among those.
+//! Resolves doubts about *skipped* writes, which an anti-entropy response omitted as superseded (see `doubts`).
 //!
-//! Usually a probe shows both: its fingerprint is equal, and its sender has no doubts. Otherwise the node runs a *round*
-//! with one member. It asks for the fates of the skipped writes, and then for that member's context, whose writes it
-//! awaits. That also ends under constant writes. Received probes drive the rounds, so they need no timer.
+//! A doubt is resolved when another member knows that the write was superseded and this node has seen all of that
+//! member's writes, because those include the superseding write.
+//!
+//! Usually a single probe proves both conditions: the fingerprints match and the sender has no doubts. Otherwise this
+//! node runs a *round* with one member. It requests the status of the skipped writes and then the member's causal
+//! context, and waits until it has seen every write in that context. A round terminates even under continuous writes.
+//! Rounds are driven by incoming probes, so they need no timer.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -26,21 +29,22 @@ use crate::wire::kv::ContextPage;
 use crate::wire::kv::inquiry::{Fate, Inquiry, Run, Stretch};
 use crate::wire::{List, NoSpace, Writer, tag};
 
-/// The least pause between two rounds. It doubles with each futile one, up to `MAX_DOUBLINGS` times.
+/// The minimum interval between rounds. It doubles after each unsuccessful round, up to `MAX_DOUBLINGS` times.
 const PAUSE: Duration = Duration::from_secs(2);
 const MAX_DOUBLINGS: u32 = 7;
-/// A round with a member whose store differs lists all writers. It first waits this long for each byte of that list.
+/// A round with a member whose fingerprint differs transfers the whole causal context. To limit bandwidth, the round is
+/// delayed by this much per byte of the context.
 const PAUSE_PER_BYTE: Duration = Duration::from_millis(8);
-/// Number of waits for an answer, or for the listed writes, after which a round is given up.
+/// The number of timeouts, waiting either for a response or for the member's writes, after which a round is abandoned.
 const TRIES: u8 = 6;
-/// Time after which a round asks for no further fates.
+/// A round stops sending status requests after this time.
 const MAX_ASKING_TIME: Duration = Duration::from_secs(60);
-/// Maximum number of runs in a question.
+/// Maximum number of counter ranges in a request.
 const MAX_RUNS: usize = 32;
-/// A question joins the runs of a writer that are at most this far apart.
+/// A request coalesces counter ranges of the same writer that are at most this far apart.
 const MAX_GAP: u64 = 4096;
 
-/// A section of [`tag::KV_INQUIRY`] that waits to be sent.
+/// A [`tag::KV_INQUIRY`] section that is queued for sending.
 #[derive(Clone, Debug)]
 pub(crate) enum Intent {
     AskFates,
@@ -62,11 +66,12 @@ pub(crate) enum Intent {
 #[derive(Debug)]
 pub(in crate::kv) struct Inquirer<P> {
     round: Option<Box<Round<P>>>,
-    /// The end of the last round, or the last probe at which no write was skipped.
+    /// When the last round ended, or when a probe last arrived while there were no skipped writes.
     idle_since: Instant,
-    /// The number of rounds since the last write was skipped.
+    /// The number of rounds started since a write was last skipped, which determines the backoff.
     pub(super) futile_rounds: u32,
-    /// Whether the packet that is being read says that its sender has doubts, and whether it has had an inquiry.
+    /// Whether the current packet indicates that its sender has doubts. `has_read_inquiry` limits each packet to
+    /// one inquiry section.
     sender_doubts: bool,
     has_read_inquiry: bool,
 }
@@ -85,11 +90,11 @@ impl<P> Inquirer<P> {
 #[derive(Debug)]
 struct Round<P> {
     with: P,
-    /// The number of the last question.
+    /// The sequence number of the latest request.
     number: u32,
-    /// The runs whose fates are still to come. The next one is the last.
+    /// The counter ranges whose status is still unknown, as a stack with the next range last.
     open: Vec<Run>,
-    /// The writes that leave the list of skipped ones, once this node has all writes of the member.
+    /// The writes to remove from the skipped list once this node has seen all of the other member's writes.
     settled: Context<Identity>,
     coverage: Coverage,
     began: Instant,
@@ -97,7 +102,7 @@ struct Round<P> {
     tries: u8,
 }
 
-/// Returns the runs to ask for.
+/// Returns the counter ranges whose status to request, coalescing nearby ones.
 fn runs_of(skipped: &DoubtList) -> Vec<Run> {
     let mut runs: Vec<Run> = Vec::new();
     for half in skipped.halves() {
@@ -112,7 +117,8 @@ fn runs_of(skipped: &DoubtList) -> Vec<Run> {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Whether this node's probes must say that it has doubts. A hidden key is in no fingerprint, and is not gone either.
+    /// Whether this node's probes must indicate that it has doubts. Expired entries count too, because they are
+    /// excluded from the fingerprint although their writes have not been superseded.
     pub(in crate::kv) fn has_doubts(&self) -> bool {
         !self.doubts.is_empty() || self.store.remains().hidden() > 0
     }
@@ -121,7 +127,8 @@ impl<P: Peer> KvState<P> {
         self.inquirer.sender_doubts = true;
     }
 
-    /// Takes the next step after a member's probe. `is_same` says that its fingerprint equals this node's.
+    /// Resolves doubts, or starts or continues a round, after a probe from `member`. `is_same` is true if the
+    /// member's fingerprint equals this node's.
     pub(in crate::kv) fn inquire(&mut self, cx: &mut Cx<'_, P>, member: &P, is_same: bool) {
         if is_same && !self.inquirer.sender_doubts && !self.doubts.is_empty() {
             self.doubts.lists_mut().into_iter().for_each(DoubtList::clear);
@@ -156,7 +163,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Ends the round, or sends its next question if that is due.
+    /// Finishes the current round if possible, and otherwise sends its next request if one is due.
     fn continue_round(&mut self, cx: &mut Cx<'_, P>) {
         let Some(mut round) = self.inquirer.round.take() else { return };
         self.inquirer.idle_since = cx.now;
@@ -254,7 +261,8 @@ impl<P: Peer> KvState<P> {
         self.continue_round(cx);
     }
 
-    /// Notes a page of the member's context. Only a page that follows the fates lists the writes behind them.
+    /// Records a page of the other member's causal context. Pages that arrive before the last status response are
+    /// ignored, because they may not include the superseding writes.
     pub(in crate::kv) fn note_inquired_page(&mut self, cx: &mut Cx<'_, P>, from: &P, page: &ContextPage<'_>) {
         let is_asked = |round: &&mut Box<Round<P>>| round.with == *from && round.open.is_empty();
         let Some(round) = self.inquirer.round.as_mut().filter(is_asked) else { return };

@@ -1,11 +1,16 @@
-//! Expiry, deletion and room. Only a write deletes: a member that drops its own copy proves nothing to the others.
+//! Garbage collection for the key-value store: TTL expiry, tombstone removal and eviction.
 //!
-//! - `doubts` lists the seen writes whose end this node cannot prove. `inquiry` asks other members for that proof,
-//!   and `fates` answers them.
-//! - `expiry` hides or drops keys whose time is over.
-//! - `remains` forgets tombstones in time, and `retention` hidden keys. `room` does so early if the store needs their room.
-//! - `renewals` decides whether a write to a hidden key may delete the expired content on other members.
-//! - `counters` frees the room of deleted counters, after the members that `witnesses` names have confirmed the deletion.
+//! Only a write can delete a key across the cluster. If a member merely drops its own copy, the other members keep
+//! theirs. See [`crate::kv`] for the terms used here.
+//!
+//! - `doubts` tracks the seen writes that this node cannot prove were superseded. `inquiry` requests that proof
+//!   from other members, and `write_status` responds to such requests.
+//! - `expiry` hides or removes keys whose TTL has elapsed.
+//! - `tombstones` and `retention` decide when to remove tombstones and expired entries, respectively. `capacity`
+//!   enforces the store's limits, and evicts both early if it needs the space.
+//! - `renewals` decides whether a write to an expired key may delete the old content on other members.
+//! - `counters` reclaims the space of deleted counters once the members selected by `confirmers` have confirmed the
+//!   deletion.
 
 #[cfg(feature = "values")]
 pub(super) mod counters;

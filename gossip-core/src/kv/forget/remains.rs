@@ -1,7 +1,8 @@
-//! Decides how long tombstones stay while there is room. See [`super::retention`] for hidden keys.
+//! Decides how long tombstones are retained while the store has free capacity. See [`super::retention`] for expired
+//! entries.
 //!
-//! A tombstone spares a member that has missed the deletion a comparison of keys. It is not needed to keep a deleted
-//! value away.
+//! Tombstones are an optimisation: they let a member that missed a deletion learn of it without a key-by-key
+//! comparison. The causal context alone is enough to prevent a deleted value from being resurrected.
 
 use core::time::Duration;
 
@@ -18,11 +19,12 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// The least time between two checks of the same tombstone.
+/// Minimum interval between garbage collection checks of the same tombstone.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 impl<P: Peer> KvState<P> {
-    /// Returns the earliest time at which an item may be forgotten. None unless it is remains.
+    /// Returns the earliest time at which a tombstone or an expired entry may be garbage-collected, or `None` for
+    /// any other item.
     pub(in crate::kv) fn first_check(cx: &Cx<'_, P>, item: &Item) -> Option<Instant> {
         if item.is_deletion() {
             return Some(cx.now + cx.config.kv.tombstone_ttl.saturating_sub(age(item, cx.now).unwrap_or_default()));
@@ -30,25 +32,27 @@ impl<P: Peer> KvState<P> {
         is_hidden(item, cx.now).then(|| cx.now + MIN_RETENTION)
     }
 
-    /// Forgets the tombstones whose time is over.
+    /// Removes the tombstones that are older than `kv.tombstone_ttl` and that no member still needs.
     pub(in crate::kv) fn forget_old_remains(&mut self, cx: &Cx<'_, P>) {
         if self.store.remains().due(cx.now).is_some() {
             self.update_stability(cx);
         }
         while let Some(remnant) = self.store.remains().due(cx.now) {
             match self.overdue(cx, &remnant.open()) {
-                // The checks get rare while a member stays down.
+                // Back off, so that the checks become less frequent while a member stays down.
                 Some(time) => self.store.postpone_check(cx.now + CHECK_INTERVAL.max(time / 8)),
                 None => self.forget_remains(cx, &remnant.key.clone()),
             }
         }
     }
 
-    /// Returns for how long a tombstone has waited for other members. None if it may go.
+    /// Returns how long a tombstone has been waiting for other members beyond its TTL, or `None` if it can be
+    /// removed.
     fn overdue(&self, cx: &Cx<'_, P>, item: &Item) -> Option<Duration> {
         let ttl = cx.config.kv.tombstone_ttl;
         let age = age(item, cx.now)?;
-        // A write behind a lost one never becomes stable, and neither does a retired one.
+        // A write never becomes stable if an earlier write of its writer was lost, or if its writer is retired, so
+        // those cases are checked separately.
         let overdue = age.saturating_sub(ttl);
         let has_heard_all = self.stability.has_heard_all_since(cx.now.saturating_sub(overdue));
         let is_stable = |head: &Dot<Identity>| {
@@ -63,7 +67,8 @@ impl<P: Peer> KvState<P> {
         if self.store.is_hidden(key) {
             self.drop_and_doubt(cx, key);
         } else {
-            // The tombstone may be the only proof that these writes are gone.
+            // The tombstone may be the only proof that these writes were superseded, so resolve any doubts about them
+            // first.
             let tombstone = self.store.open(key).unwrap_or_default();
             tombstone.past().for_each(|deleted| self.doubts.remove(&deleted));
             self.store_item(cx, key, Item::default());

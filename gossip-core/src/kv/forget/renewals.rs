@@ -1,9 +1,9 @@
-//! Decides what a write to a hidden key does with the expired content.
+//! Decides what happens to the old content when an expired counter, set or other typed key is written again.
 //!
-//! Normally the write deletes that content, so that a counter restarts from zero even on members whose copy expires a
-//! little later. But if this node has missed a renewal, the content is still live elsewhere, and deleting it would lose
-//! data. A node that may have missed one therefore only drops and doubts its own copy. The new value then merges with any
-//! renewed content.
+//! Normally the write deletes that content, so that a counter restarts from zero even on members whose copy expires
+//! slightly later. However, if this node has missed a renewal of the TTL, the content is still live elsewhere and
+//! deleting it would lose data. A node that may have missed a renewal therefore only drops its own copy and marks
+//! those writes as in doubt (see `doubts`). The new value then merges with any renewed content.
 
 use core::time::Duration;
 
@@ -25,18 +25,19 @@ const MAX_SILENT_INTERVALS: u32 = 3;
 /// The minimum time allowed for anti-entropy to deliver the writes that were missed during an interruption.
 const MIN_CATCH_UP_TIME: Duration = Duration::from_secs(10);
 
-/// Tracks interruptions of this node's contact with the cluster.
+/// Tracks interruptions in this node's connectivity to the cluster.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Contact {
     last_heard: Option<Instant>,
-    /// The end of the catch-up time after the last interruption.
+    /// When anti-entropy is assumed to have caught up after the last interruption.
     caught_up_at: Instant,
     /// The number of members that were down at `last_heard`.
     members_down: usize,
 }
 
 impl Contact {
-    /// Records a packet from a member. It may end a silence, or follow the return of a member that was down.
+    /// Records a packet from a member. If it follows a long silence or the return of a member that was down, it marks
+    /// the end of an interruption.
     pub(in crate::kv) fn record_packet<P: Peer>(&mut self, cx: &Cx<'_, P>) {
         if self.is_silent(cx) || self.has_member_returned(cx) {
             self.record_interruption(cx);
@@ -73,7 +74,7 @@ fn has_peers<P: Peer>(cx: &Cx<'_, P>) -> bool {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Whether another member may have renewed a hidden key without this node's knowledge.
+    /// Whether another member may have renewed an expired key without this node's knowledge.
     pub(in crate::kv) fn may_have_missed_renewal(&self, key: &Key, hidden: &Item) -> bool {
         let Self { state, cx, .. } = self;
         if key.owner().is_some() {
@@ -83,8 +84,8 @@ impl<P: Peer> KvMut<'_, P> {
             return true;
         }
 
-        // A member that is down and has not seen the TTL needs the deletion, or its older content would merge back in.
-        // One that has seen the TTL lets its copy expire, unless it renews the key.
+        // A member that is down and has not seen the TTL needs the deletion, or its older content would be merged back
+        // in. A member that has seen the TTL lets its copy expire, unless it renews the key.
         let all_know_ttl = hidden.heads().iter().all(|head| state.stability.is_stable(head));
         let is_writer_unreachable = |dot: &Dot<Identity>| match cx.table.find(dot.writer.id) {
             Some(index) => matches!(cx.table.row(index).status, Status::Suspect | Status::Down),
@@ -93,11 +94,11 @@ impl<P: Peer> KvMut<'_, P> {
         all_know_ttl && !cx.table.down().is_empty() || hidden.dots().iter().any(is_writer_unreachable)
     }
 
-    /// Returns the salts for a write that drops a hidden key.
+    /// Returns the salts, and thus the writer identity, for a write that drops an expired entry.
     ///
-    /// A write replaces its writer's earlier writes to the key. If other members hold those, and may have renewed them,
-    /// this node continues as a new writer. The new writer's writes become stable only when all members are reachable
-    /// again, so that happens once per outage.
+    /// A write supersedes the same writer's earlier writes to the key. If other members hold those writes and may have
+    /// renewed them, this node switches to a new writer identity. The new writer's writes only become stable once all
+    /// members are reachable again, so the switch happens at most once per outage.
     pub(in crate::kv) fn salts_after_drop(&self, hidden: &Item) -> Salts {
         let Self { state, cx, .. } = self;
         let writer = state.writer_identity(*cx.me);

@@ -1,8 +1,9 @@
-//! Decides how long hidden keys are retained.
+//! Decides how long expired counters, sets and other typed keys are retained.
 //!
-//! A hidden key is the only evidence that a typed key has expired. Without it, a member that missed the write with the TTL
-//! resurrects the older value. Hidden keys therefore wait until every member has caught up, including members that have
-//! crashed or left. Because those may never return, the keys wait within a memory limit, and the oldest are evicted first.
+//! An expired entry is the only evidence that such a key has expired. Without it, a member that missed the write with
+//! the TTL would resurrect the older value. Expired entries are therefore retained until every member has caught up,
+//! including members that have crashed or left. Because those may never return, the entries are subject to a memory
+//! limit, and the oldest are evicted first.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,12 +13,13 @@ use crate::kv::data::remains::Remains;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// A hidden key is retained at least this long, because its copies on other members may expire later. Only a full store
-/// evicts it earlier.
+/// An expired entry is retained for at least this long, because its copies on other members may expire later. It is
+/// only evicted sooner if the store is full.
 pub(super) const MIN_RETENTION: Duration = Duration::from_secs(10);
-/// The memory limit for hidden keys, unless a budget lowers it.
+/// The memory limit for expired entries, unless a memory budget lowers it.
 const MAX_BYTES: usize = 4 << 20;
-/// The interval between reviews while keys are being purged, and while they wait for a member.
+/// The interval between reviews while entries are being purged. `WAIT_INTERVAL` applies while they are waiting for
+/// a member to catch up.
 const PURGE_INTERVAL: Duration = Duration::from_millis(250);
 const WAIT_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -59,10 +61,10 @@ impl Retention {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Purges the oldest hidden keys, until the rest fit the memory limit and may still be needed.
+    /// Purges expired entries, oldest first, that are no longer needed or that exceed the memory limit.
     pub(in crate::kv) fn purge_hidden_keys(&mut self) {
         let now = self.cx.now;
-        // Evictions can be frequent, so they skip the review, whose cost grows with the cluster.
+        // Evictions can be frequent, so they skip the review, whose cost grows with the cluster size.
         let is_review = now >= self.state.retention.review_at;
         let knows_all_members = is_review && self.knows_all_members();
         let Self { state, cx, .. } = self;
@@ -86,7 +88,8 @@ impl<P: Peer> KvMut<'_, P> {
         state.doubt_dropped(dropped);
     }
 
-    /// Whether the member table is complete. After a restart, it lacks the members that have not turned up again.
+    /// Whether the member list is complete. After a restart, it is missing the members that have not been rediscovered
+    /// yet.
     fn knows_all_members(&self) -> bool {
         !self.state.is_joining && self.membership.absent_members() == 0 && !self.membership.has_former_members()
     }

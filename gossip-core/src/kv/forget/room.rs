@@ -1,6 +1,7 @@
-//! Keeps the store within `kv.max_entries` and its share of a memory budget.
+//! Keeps the key-value store within `kv.max_entries` and its share of the memory budget.
 //!
-//! Only keys with content count against those limits. Remains use the rest, and the oldest go when it gets short.
+//! Only keys with content count against these limits. Tombstones and expired entries (*dead entries*) use the remaining
+//! space, and the oldest are evicted when it runs out.
 
 use alloc::vec::Vec;
 
@@ -18,15 +19,15 @@ use crate::kv::{KvError, KvState, Scope};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// Number of runs in the causal context for each writer that a budget allows, on average.
+/// The average number of counter ranges per writer that a memory budget allows in the causal context.
 const RUNS_PER_WRITER: usize = 4;
-/// Number of reserved keys that a member may own.
+/// The number of reserved keys that each member may own.
 const RESERVED_KEYS_PER_MEMBER: usize = 3;
-/// Maximum number of remains that one search for room passes over.
+/// Maximum number of dead entries that one eviction scan may skip.
 const MAX_PASSED_OVER: usize = 512;
 
-/// The writers of changes, with the sixteenths of the share that each may fill. A member accepts more than it writes, so
-/// its writes fit at all members with the same budget.
+/// The origin of a write. The discriminant is how many sixteenths of the store's memory budget such writes may fill.
+/// The limit is higher for remote writes, so that any local write also fits on all members with the same budget.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::kv) enum Claim {
     Local = 14,
@@ -38,11 +39,11 @@ fn max_reserved_keys<P>(cx: &Cx<'_, P>) -> usize {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Applies the node's budget. The store must be empty.
+    /// Applies the node's memory budget. The store must be empty.
     pub(crate) fn keep_to(&mut self, cx: &Cx<'_, P>) {
         self.intents.keep_to(cx.budget);
         if cfg!(feature = "fast") {
-            // The index has a sketch, whose size follows the number of keys.
+            // Recreate the store, because the size of its reconciliation sketch depends on the maximum number of keys.
             self.store = Store::new(cx.hashes, cx.config.kv.max_entries);
         }
         self.store.count_bytes();
@@ -51,12 +52,13 @@ impl<P: Peer> KvState<P> {
         self.doubts = Doubts::new(cx.budget.writers * RUNS_PER_WRITER);
     }
 
-    /// Whether a new key of another member fits, whose value has this length.
+    /// Whether the memory budget allows a new key from another member with a value of `len` bytes.
     pub(crate) fn has_room_for_remote(&self, budget: &Budget, len: usize) -> bool {
         self.store.size().bytes + len + KEY_SLOT_BYTES <= budget.keys / 16 * Claim::Remote as usize
     }
 
-    /// Fails unless there is room for this state of a key. Call [`Self::trim_remains`] after storing it.
+    /// Fails if storing `item` under `key` would exceed the store's capacity. Call [`Self::trim_remains`] after
+    /// storing it.
     pub(in crate::kv) fn claim_room(
         &mut self,
         cx: &Cx<'_, P>,
@@ -66,7 +68,8 @@ impl<P: Peer> KvState<P> {
     ) -> Result<(), KvError> {
         let growth = self.store.growth(key, item);
         let is_remains = item.is_deletion() || is_hidden(item, cx.now);
-        // The record of a deleted counter may be a little larger than the counter.
+        // A deletion may need extra space, because the record of a deleted counter can be slightly larger than the
+        // counter itself.
         let may_grow = claim == Claim::Local || self.store.size().bytes + growth.bytes <= cx.budget.keys;
         let is_deletion = growth.keys == 0 && (is_remains || !item.is_visible() && may_grow);
         let needs_no_room = is_deletion || is_remains && claim == Claim::Remote;
@@ -76,7 +79,8 @@ impl<P: Peer> KvState<P> {
         self.claim_growth(cx, claim, growth, usize::from(!self.store.contains(key)))
     }
 
-    /// Fails unless the keys with content may grow so much. `unknown_keys` of the new ones have no remains.
+    /// Fails if the keys with content cannot grow by `growth`. `unknown_keys` is the number of new keys that do not
+    /// replace a dead entry.
     pub(in crate::kv) fn claim_growth(
         &mut self,
         cx: &Cx<'_, P>,
@@ -84,14 +88,16 @@ impl<P: Peer> KvState<P> {
         growth: Size,
         unknown_keys: usize,
     ) -> Result<(), KvError> {
-        // Other members have filled the store of a node that refuses keys. It must still be able to write.
+        // If this node is rejecting keys, other members have filled its store. Let it use the whole budget so that it
+        // can still write.
         let sixteenths = if claim == Claim::Local && self.has_refused_keys() { 16 } else { claim as usize };
-        // A renewal or a removal may add a little, so it gets half a sixteenth more than a new key.
+        // Renewing a key or removing an element may add a few bytes, so existing keys may use an extra 1/32 of the
+        // budget.
         let margin = if growth.keys == 0 && sixteenths < 16 { cx.budget.keys / 32 } else { 0 };
         let mut max_entries = cx.config.kv.max_entries;
         let mut used = self.store.size();
         if claim == Claim::Remote {
-            // The writer may have got the reserved keys only after this write.
+            // Exclude the reserved keys, because the writer may have received them only after it made this write.
             max_entries = max_entries.saturating_add(self.store.reserved().keys.min(max_reserved_keys(cx)));
             used.bytes -= self.store.reserved().bytes.min(cx.budget.keys / 16);
         }
@@ -102,7 +108,8 @@ impl<P: Peer> KvState<P> {
             return Err(KvError::OverBudget { max: cx.budget.keys });
         }
 
-        // Only deletions that are still to be sent can take the room now.
+        // Evict dead entries. Any that still take up the space afterwards are deletions that have not been replicated
+        // yet.
         self.trim_remains(cx, unknown_keys);
         if unknown_keys > 0 && self.store.len() + unknown_keys > max_entries {
             return Err(KvError::Full { max: max_entries });
@@ -113,7 +120,8 @@ impl<P: Peer> KvState<P> {
         Ok(())
     }
 
-    /// Reserved keys may take a sixteenth of the share, however full the store is. The only shared one always fits.
+    /// Whether a reserved key fits in the sixteenth of the budget that is available to such keys even if the store is
+    /// full. The single shared reserved key always fits.
     fn has_reserved_room(&self, cx: &Cx<'_, P>, key: &Key, growth: Size) -> bool {
         let used = self.store.reserved();
         let shared_bytes = if key.scope() == Scope::Shared { cx.budget.value } else { 0 };
@@ -121,7 +129,8 @@ impl<P: Peer> KvState<P> {
         (used.keys + growth.keys <= max_reserved_keys(cx) || shared_bytes > 0) && used.bytes + growth.bytes <= max_bytes
     }
 
-    /// Forgets the oldest remains until the store fits its limits, with so many further keys.
+    /// Evicts the oldest dead entries until the store is within its limits and has capacity for `further_keys` more
+    /// keys.
     pub(in crate::kv) fn trim_remains(&mut self, cx: &Cx<'_, P>, further_keys: usize) {
         while self.store.len() + further_keys > cx.config.kv.max_entries || self.store.memory() > cx.budget.keys {
             if !self.forget_oldest(cx, 1, &|_| true) {
@@ -130,8 +139,9 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Forgets up to `count` of the oldest remains whose heads `selects` accepts. Returns false if there are none. A
-    /// deletion stays until it is sent, and while the application waits for its acks.
+    /// Evicts up to `count` of the oldest dead entries whose heads all satisfy `selects`, and returns whether any
+    /// were evicted. A deletion is retained until it has been sent, and while the application is waiting for its
+    /// acknowledgements.
     pub(in crate::kv) fn forget_oldest(
         &mut self,
         cx: &Cx<'_, P>,

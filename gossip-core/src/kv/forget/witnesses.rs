@@ -1,13 +1,18 @@
-//! Decides which members must confirm the deletion of a counter before its record may go.
+//! Selects the *confirmers* (*witnesses* in the wire format): the members that must confirm the deletion of a counter
+//! before its deletion record can be purged.
 //!
-//! The record holds each writer's total. Without it, the deleted count would return in three ways:
+//! The record holds each writer's total at the time of the deletion. Without it, the deleted count could reappear in
+//! three ways:
 //!
-//! - A writer that has missed the deletion counts on from its total. So each running writer must confirm.
-//! - A writer has counted on, and has ended since. Any member may hold that total, so all must confirm.
-//! - A member that has missed the deletion moves a total into a ledger. So all must confirm, unless room is short and the
-//!   store has no ledger, and is far from one.
+//! - A writer that missed the deletion continues counting from its old total. Every running writer must therefore
+//!   confirm.
+//! - Such a writer has continued counting and then stopped. Any member may hold its total, so all members must confirm.
+//! - A member that missed the deletion moves a total into a *ledger*, which stores the totals of retired writers. All
+//!   members must therefore confirm, unless space is low and the store neither has a ledger nor is close to needing
+//!   one.
 //!
-//! A writer that this node has forgotten cannot be asked, and neither can those in a ledger. They have until the horizon.
+//! Writers that are in a ledger or no longer in the member list cannot be queried, so the purge waits for the
+//! retirement [`HORIZON`] instead.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -22,9 +27,10 @@ use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// A key is far from a ledger if half of `kv.max_value` is free, and at least these bytes.
+/// A key is not close to needing a ledger if it can still grow by half of `kv.max_value`, and by at least this many
+/// bytes.
 const MIN_LEDGER_DISTANCE: usize = 2048;
-/// Room is short if one in so many of the store's places has a deleted counter.
+/// Space is considered low once the number of deleted counters exceeds `kv.max_entries` divided by this number.
 const PLACES_PER_DELETED_COUNTER: usize = 32;
 
 /// The other members that must confirm a deletion.
@@ -34,7 +40,7 @@ pub(super) enum Witnesses {
     All,
 }
 
-/// The facts about a key that hold for all its deleted counters.
+/// The conditions that determine the confirmers for all deleted counters in one key.
 #[derive(Clone, Copy)]
 pub(super) struct Situation {
     pub(super) is_room_short: bool,
@@ -42,20 +48,20 @@ pub(super) struct Situation {
     is_past_horizon: bool,
 }
 
-/// Whether the deleted fields of a map take a quarter of its room.
+/// Whether a map has several deleted counters that together take up at least a quarter of the maximum value size.
 pub(super) fn is_cluttered<P>(cx: &Cx<'_, P>, deleted: &[DeletedCount<Identity>]) -> bool {
     let bytes: usize = deleted.iter().map(|count| count.bytes).sum();
     deleted.len() > 1 && bytes >= cx.config.kv.max_value.min(cx.budget.value) / 4
 }
 
-/// Whether a writer is the present run of another member. That member may be down.
+/// Whether `writer` is the current run of another member that has not left. That member may be down.
 pub(in crate::kv) fn may_be_running<P: Peer>(cx: &Cx<'_, P>, writer: Identity) -> bool {
     let row = cx.table.find(writer.id).map(|index| cx.table.row(index)).filter(|_| writer.id != cx.me.id);
     row.is_some_and(|row| row.status != Status::Left && writer >= writer_of(row.member, 0))
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// `age` is the time since the whole key was deleted.
+    /// Evaluates the purge conditions for a key. `age` is the time since the whole key was deleted, if it was.
     pub(super) fn situation(
         &self,
         content: &Content,
@@ -77,10 +83,11 @@ impl<P: Peer> KvMut<'_, P> {
         }
     }
 
-    /// Returns the witnesses of a deletion. None if its record must stay, whoever confirms it.
+    /// Returns the members that must confirm a deletion, or `None` if its record cannot be purged yet regardless of
+    /// confirmations.
     pub(super) fn witnesses(&self, count: &DeletedCount<Identity>, situation: Situation) -> Option<Witnesses> {
         let Situation { is_room_short, is_near_ledger, is_past_horizon } = situation;
-        // A member that this node has forgotten may write a ledger, too.
+        // A member that is no longer in the member list may also write a ledger.
         let mut needs_horizon = count.has_ledger || is_near_ledger && !is_room_short;
         let mut needs_all = is_near_ledger || !is_room_short;
         let mut running = Vec::new();

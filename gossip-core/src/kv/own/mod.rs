@@ -1,5 +1,5 @@
-//! *Own keys* are the keys in one member's namespace, which only that member may write. `run` implements ephemeral own
-//! keys, and `signed` authenticates their values.
+//! *Own keys* are the keys in one member's namespace, which only that member may write. `ephemeral` implements
+//! ephemeral own keys, and `signed` authenticates their values.
 //!
 //! This file defines the format of a signed value. When all members have key pairs, the owner appends its public key, a
 //! signature and a marker to each value. The signature is therefore replicated and persisted along with the value, and

@@ -1,10 +1,14 @@
-//! The date, the doubts and the refused writes of a saved state. They are the value of its last key, `@annex`. That
-//! item has no heads, so versions up to 0.1.4 skip it.
+//! The *trailer* of a snapshot or journal record of the key-value store. It holds the wall-clock time, the writes
+//! that were rejected because of storage limits, and the writes that are in doubt (see `gc`).
+//!
+//! The trailer is stored as the value of a final pseudo-key, `@annex`. That item has no heads, so versions up to
+//! 0.1.4 skip it.
 //!
 //! ```text
-//! Unix time in milliseconds, or 0 | refused | for the skipped and the dropped writes: capacity, removed, older, recent
+//! Unix time in ms, or 0 | rejected | for the skipped and the dropped writes: capacity, removed, older, recent
 //! ```
-//! The numbers are varints, and the rest are causal contexts. Only a record of a journal removes writes.
+//!
+//! The numbers are varints, and the other fields are causal contexts. `removed` is only used in journal records.
 
 use alloc::vec::Vec;
 
@@ -50,7 +54,7 @@ impl Annex {
         self
     }
 
-    /// Takes the changes since the last record.
+    /// Builds a trailer from the changes since the last journal record, and resets the change tracking.
     pub(super) fn of_changes<P>(state: &mut KvState<P>) -> Self {
         let mut annex = Self::default();
         if core::mem::take(&mut state.partial.is_unsaved) {
@@ -70,7 +74,8 @@ impl Annex {
         partial.refused.iter().for_each(|(writer, first, last)| self.refused.insert_run(*writer, *first, *last));
     }
 
-    /// Adds the annex to a list of keys, unless it is empty. Returns the number of added keys.
+    /// Appends the trailer to an encoded list of keys, unless it is empty. Returns the number of keys appended, which
+    /// is 0 or 1.
     pub(super) fn put(&self, out: &mut Vec<u8>) -> u32 {
         let mut is_empty = self.unix_ms.is_none() && self.refused.is_empty();
         let mut value = self.unix_ms.unwrap_or(0).to_bytes();
@@ -91,7 +96,7 @@ impl Annex {
         1
     }
 
-    /// Returns None for an ordinary key.
+    /// Decodes a trailer. Returns `None` if the item is an ordinary key or is malformed.
     pub(super) fn read(key: &Key, item: &Item) -> Option<Self> {
         let register = item.content().as_register().filter(|_| item.heads().is_empty() && key.name() == KEY)?;
         let reader = &mut Reader::new(register.values().next()?.2);
@@ -108,7 +113,8 @@ impl Annex {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Leaves out the saved doubts about writes that this node has seen itself.
+    /// Discards the saved doubts about writes that this node has already seen, because its current knowledge of them
+    /// takes precedence.
     pub(super) fn keep_own_judgement(&self, annex: &mut Annex) {
         for half in annex.lists.iter_mut().flat_map(|list| &mut list.halves) {
             for (writer, first, last) in core::mem::take(half).runs() {

@@ -1,10 +1,11 @@
-//! Changes of the key-value store for a journal, and their replay.
+//! Writes changes to the key-value store to a journal, and replays them after a restart.
 //!
-//! A record holds the present state of each changed key and of each changed writer, and its replay replaces the older
-//! state. So a key is written once, however often it changed, and a removal needs no tombstone.
+//! A journal record contains the current state of each key and writer that has changed, and replaying it overwrites the
+//! older state. A key therefore appears once per record however often it changed, and a removal needs no tombstone.
 //!
-//! While keys can expire, the first writer of a record is the date: the id is zero, the generation is the Unix time in
-//! milliseconds, and there are no runs. Versions up to 0.1.2 read that as a writer without writes.
+//! If any key has a TTL, the first writer in a record is a placeholder that carries the wall-clock time. Its id is
+//! zero, its generation is the Unix time in milliseconds, and it has no counter ranges. Versions up to 0.1.2 read it as
+//! a writer without writes.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -25,12 +26,12 @@ use crate::time::Instant;
 
 const DATE: NodeId = NodeId::from_bytes([0; 16]);
 
-/// The place of a snapshot or a record in the history of a node, across all its generations.
+/// The position of a snapshot or journal record in a node's history, which continues across restarts.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Position {
-    /// A record leads from its number to that number plus 2. A snapshot lies between two records.
+    /// The sequence number. Each record advances it by 2, so that a snapshot can take the number between two records.
     pub(crate) number: u64,
-    /// The time for which the node has run.
+    /// The node's cumulative uptime, in milliseconds.
     pub(crate) running_ms: u64,
 }
 
@@ -45,18 +46,19 @@ impl Position {
     }
 }
 
-/// The state of a node that keeps a journal.
+/// The state needed to append to a journal.
 #[derive(Debug)]
 pub(crate) struct Tracking {
-    /// The position at the time `began`, with the number of the next record.
+    /// The sequence number of the next record, and the cumulative uptime as of `began`.
     position: Position,
     began: Instant,
-    /// The revision of the member table at the last check, and the checksum of the member list in the journal.
+    /// The revision of the member table when it was last checked for changes, and the checksum of the member list that
+    /// was last written to the journal.
     pub(crate) members: (u64, [u8; 8]),
 }
 
 impl Tracking {
-    /// The position of a record (`ahead` is 0) or a snapshot (`ahead` is 1) that begins now.
+    /// Returns the position of a record (if `ahead` is 0) or a snapshot (if `ahead` is 1) that starts at `now`.
     pub(crate) fn position(&self, now: Instant, ahead: u64) -> Position {
         let passed = u64::try_from(now.since(self.began).as_millis()).unwrap_or(u64::MAX);
         let Position { number, running_ms } = self.position;
@@ -64,29 +66,32 @@ impl Tracking {
     }
 }
 
-/// The progress of a replay.
+/// The progress of a journal replay.
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     position: Position,
-    /// The running time of the snapshot, which the present time stands for until the replay ends.
+    /// The cumulative uptime when the snapshot was taken. Until the replay ends, the current time represents that
+    /// moment.
     first_ms: u64,
-    /// Whether records are missing. The writers of later records would cover writes whose keys are missing, which would
-    /// count as deleted in the whole cluster. So only their keys are taken.
+    /// Whether any records are missing. If so, only the keys of later records are replayed. Their causal contexts would
+    /// cover writes whose keys were lost, which would delete those keys throughout the cluster.
     pub(crate) has_gap: bool,
-    /// Keys that showed a write outside the context. A snapshot reads keys later than the context, and a record may
-    /// still replace such a key by an older state. So its writes count as seen only at the end.
+    /// The keys that referenced a write outside the causal context. A snapshot captures its keys after its context, and
+    /// a later record may still revert such a key to an older state, so these writes are only marked as seen at the end
+    /// of the replay.
     ahead: Vec<Key>,
-    /// The running time and the Unix time of the last record with a date.
+    /// The cumulative uptime and the Unix time, both in milliseconds, of the last record that carried a wall-clock
+    /// time.
     date: Option<(u64, u64)>,
 }
 
 impl Replay {
-    /// Continues after a snapshot.
+    /// Starts a replay from the snapshot at `position`.
     pub(crate) fn after(position: Position) -> Self {
         Self { position, first_ms: position.running_ms, ..Self::default() }
     }
 
-    /// Moves past a record. Returns false if the state is newer than the record.
+    /// Advances the replay past a record. Returns false if the restored state already includes that record.
     pub(crate) fn advance(&mut self, record: Position) -> bool {
         let number = record.number.saturating_add(2);
         let is_new = number > self.position.number;
@@ -97,7 +102,7 @@ impl Replay {
         is_new
     }
 
-    /// Notes the date of a record, from the beginning of its writers.
+    /// Reads a record's wall-clock time from the start of its writer list, if it has one.
     pub(crate) fn note_date(&mut self, record: Position, mut writers: Reader<'_>) {
         let first = writers.u32().filter(|count| *count > 0).and_then(|_| identity(&mut writers));
         if let Some(date) = first.filter(|first| first.id == DATE) {
@@ -105,7 +110,7 @@ impl Replay {
         }
     }
 
-    /// The time since the end of the replayed history, by the dates.
+    /// Returns the node's downtime: the wall-clock time between the end of the replayed history and `unix_ms`.
     fn absence(&self, unix_ms: u64) -> Duration {
         let Some((running_ms, then)) = self.date else { return Duration::ZERO };
         let end = then.saturating_add(self.position.running_ms.saturating_sub(running_ms));
@@ -126,7 +131,7 @@ impl<P: Peer> KvState<P> {
             || self.partial.is_unsaved && self.tracking.is_some()
     }
 
-    /// Adds the changed writers and keys to a record, and begins the next one.
+    /// Appends the changed writers and keys to a journal record, and starts tracking changes for the next record.
     pub(crate) fn put_changes(&mut self, now: Instant, unix_ms: Option<u64>, out: &mut Vec<u8>) {
         let date = unix_ms.filter(|_| self.store.has_expiring()).map(|unix_ms| Identity::new(DATE, unix_ms));
         let writers: Vec<Identity> = date.into_iter().chain(self.context.take_changed().iter().copied()).collect();
@@ -146,7 +151,7 @@ impl<P: Peer> KvState<P> {
         self.end_record();
     }
 
-    /// Forgets the changes if they are more than the store can hold. Returns whether it did.
+    /// Discards the tracked changes if there are more than `max_entries`, and returns whether it did.
     pub(crate) fn shed_changes(&mut self, max_entries: usize) -> bool {
         let is_full = self.store.changed() > max_entries;
         if is_full {
@@ -162,7 +167,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Replays the writers and keys of a record, which fill all of the bytes.
+    /// Replays the writers and keys of a journal record. Returns `None` if the record is malformed or has trailing
+    /// bytes.
     pub(crate) fn replay_changes(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -181,7 +187,8 @@ impl<P: Peer> KvState<P> {
         reader.rest().is_empty().then_some(())
     }
 
-    /// Replays the context of a snapshot, and returns the number of its keys. Changes nothing if the bytes end early.
+    /// Restores the causal context from a snapshot, and returns the number of keys that follow. Changes nothing if the
+    /// input is truncated.
     pub(crate) fn replay_runs(&mut self, cx: &mut Cx<'_, P>, reader: &mut Reader<'_>) -> Option<u32> {
         let (runs, keys) = (reader.list(|r| Some((identity(r)?, u64(r)?, u64(r)?)))?, reader.u32()?);
         for (writer, first, last) in runs {
@@ -190,7 +197,7 @@ impl<P: Peer> KvState<P> {
         Some(keys)
     }
 
-    /// Replays the next key. Returns false, and reads nothing, if the bytes end before it does.
+    /// Replays the next key. Returns false without consuming any input if the key is truncated.
     pub(crate) fn replay_key(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -215,7 +222,7 @@ impl<P: Peer> KvState<P> {
             item.expires = item.expires.map(|at| at + replay.passed());
         }
         for stamp in item.stamps() {
-            // Stored stamps say nothing about the clocks of other members.
+            // Ignore clock skew here, because persisted timestamps say nothing about other members' current clocks.
             _ = self.clock.observe(cx.unix_ms(), stamp);
         }
         if !item.dots().iter().all(|dot| self.context.contains(dot)) {
@@ -233,7 +240,8 @@ impl<P: Peer> KvState<P> {
         Ok(true)
     }
 
-    /// Counts the writes of the keys that are still ahead of the context as seen. The journal lacks these keys.
+    /// Marks the writes of the keys that are still ahead of the causal context as seen. These keys are missing from the
+    /// journal, so they are added to its next record.
     pub(crate) fn note_ahead(&mut self, cx: &Cx<'_, P>, replay: &mut Replay) {
         for key in core::mem::take(&mut replay.ahead) {
             let dots = self.store.open(&key).unwrap_or_default().dots();
@@ -244,7 +252,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Lets the time pass that the records have covered: lifetimes get shorter, and deletions older.
+    /// Accounts for the time that the replayed records span, by reducing TTLs and increasing the age of deletions.
     fn count_replayed_time(&mut self, cx: &Cx<'_, P>, time: Duration) {
         if time.is_zero() {
             return;
@@ -261,7 +269,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Ends a replay. Changes are tracked from now on.
+    /// Finishes a replay and starts tracking changes for the journal.
     pub(crate) fn end_replay(&mut self, cx: &mut Cx<'_, P>, mut replay: Replay, members: (u64, [u8; 8])) {
         self.count_replayed_time(cx, replay.passed());
         for list in self.doubts.lists_mut() {
@@ -274,7 +282,8 @@ impl<P: Peer> KvState<P> {
         self.sample_records(cx);
         let absence = if cx.wall.1 > 0 { replay.absence(cx.unix_ms()) } else { Duration::ZERO };
         let mut keys = self.store.expiring_keys();
-        // A record of single writes has counted that time itself.
+        // Skip the keys that were restored from a `Writes` batch, because the downtime has already been deducted
+        // from their TTLs.
         keys.retain(|key| !self.expiring_by_date.contains(key));
         self.count_absence(cx, keys, absence);
         self.tracking = Some(Box::new(Tracking { position: replay.position, began: cx.now, members }));

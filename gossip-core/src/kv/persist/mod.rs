@@ -1,5 +1,5 @@
-//! The key-value store in a snapshot: the causal context and the keys. Single writes have the same form, for a journal
-//! beside it.
+//! Serialises the key-value store, meaning its causal context and its keys, to and from snapshots. Batches of
+//! individual writes use the same format, so that they can be journalled between snapshots.
 
 mod annex;
 mod changes;
@@ -23,17 +23,17 @@ use crate::snapshot::{Reader, begin, list, seal};
 use crate::time::Instant;
 use crate::wire::kv::MAX_KEY;
 
-/// The store of a snapshot, read completely before any of it is restored.
+/// The key-value section of a snapshot. It is fully decoded before any of it is restored.
 #[derive(Debug)]
 pub(crate) struct Persisted {
     runs: Vec<Range>,
-    /// Keys with their remaining lifetime.
+    /// The keys, each with its item and remaining TTL.
     items: Vec<(Key, Item, Option<Duration>)>,
     annex: Annex,
 }
 
 impl Persisted {
-    /// Reads a map that fills all of the bytes. Without any bytes the store is empty.
+    /// Decodes a store that must span the entire input. Empty input is an empty store.
     pub(crate) fn read(mut reader: Reader<'_>) -> Option<Self> {
         if reader.rest().is_empty() {
             return Some(Self { runs: Vec::new(), items: Vec::new(), annex: Annex::default() });
@@ -46,30 +46,33 @@ impl Persisted {
     }
 }
 
-/// How far a snapshot that is read piece by piece has come.
+/// The position from which an incremental snapshot continues.
 #[derive(Debug)]
 pub(crate) enum SnapshotCursor {
-    /// After this key, among those with content.
+    /// Continue with the keys that have content, after this key or from the start.
     Live(Option<Key>),
-    /// At the remains with this number.
+    /// Continue with the tombstones and expired entries, from this sequence number.
     Remains(u32),
     End,
 }
 
 impl<P: Peer> KvState<P> {
-    /// Adds the causal context to a snapshot.
+    /// Appends the causal context to a snapshot.
     pub(crate) fn persist_runs(&self, out: &mut Vec<u8>) {
         let writers = self.context.writers_after(None);
         let runs = writers.flat_map(|(writer, runs)| runs.iter().map(move |run| (writer, run.0, run.1)));
         list(out, runs, put_run);
     }
 
-    /// Adds the next keys to a snapshot until it has `end` bytes. Returns how many were added.
+    /// Appends keys to an incremental snapshot until `out` is at least `end` bytes long. Returns the number of keys
+    /// appended.
     ///
-    /// The context was read before these keys, and that is safe. If a key holds a write that this context lacks,
-    /// restoring adds both. If a deleted key was set again before its tombstone was read, it is missing. Restoring then
-    /// takes its old writes for deleted, and the new write comes from the journal or from other members. The doubts
-    /// come last, so they include the keys that were dropped meanwhile.
+    /// The causal context was captured earlier than these keys, which is safe:
+    ///
+    /// - If a key references a write that the context is missing, restoring the key also adds the write to the context.
+    /// - If a deleted key is set again before its tombstone is reached, the snapshot omits it. Restoring then treats
+    ///   its old writes as deleted, and the new write is recovered from the journal or from other members.
+    /// - The writes in doubt are saved last, so they include those of any keys that were dropped in the meantime.
     pub(crate) fn persist_keys(
         &self,
         now: Instant,
@@ -98,7 +101,7 @@ impl<P: Peer> KvState<P> {
                     return count;
                 }
                 let mut item = remnant.open();
-                // The key may have expired since the first piece.
+                // The key may have expired after the snapshot started.
                 item.expires = if remnant.is_hidden { Some(now) } else { item.expires };
                 put_item(out, now, &remnant.key, &item);
                 count += 1;
@@ -109,12 +112,13 @@ impl<P: Peer> KvState<P> {
         count
     }
 
-    /// Adds the whole map to a snapshot.
+    /// Appends the entire store to a snapshot.
     pub(crate) fn persist(&self, now: Instant, date: Option<u64>, out: &mut Vec<u8>) {
         self.persist_runs(out);
         let mut annex = Vec::new();
         let count = self.store.len() as u32 + Annex::of_date(date).with_all(self).put(&mut annex);
-        // Reserve all space now. A large map would be copied, and held twice, each time the vector grows.
+        // Reserve all the space up front. Otherwise each reallocation would copy a large store and briefly hold it
+        // twice.
         let size = |(key, item): (&Key, Item)| 26 + key.as_ref().len() + item.size();
         out.reserve_exact(self.store.iter().map(size).sum::<usize>() + annex.len() + 16);
         out.extend_from_slice(&count.to_be_bytes());
@@ -122,9 +126,10 @@ impl<P: Peer> KvState<P> {
         out.extend_from_slice(&annex);
     }
 
-    /// Restores the store of a snapshot. The limits do not apply, because anything left out would count as deleted.
+    /// Restores the store from a snapshot. Storage limits are ignored, because any omitted key would be treated as
+    /// deleted.
     pub(crate) fn restore(&mut self, cx: &mut Cx<'_, P>, map: Persisted) {
-        // Stored stamps say nothing about the clocks of other members.
+        // Do not count clock skew here, because persisted timestamps say nothing about other members' current clocks.
         let skewed = cx.stats.kv_skewed;
         self.trusting(cx, |state, cx| state.merge_persisted(cx, map));
         cx.stats.kv_skewed = skewed;
@@ -153,24 +158,27 @@ impl<P: Peer> KvState<P> {
         self.pass_former_lives(cx);
     }
 
-    /// Other members may remember more of a former life than the disk does, so its generation is not used again.
+    /// Raises this node's generation above all of its previous ones. Other members may have writes from a previous run
+    /// that never reached the disk, so reusing its generation could reuse versions.
     fn pass_former_lives(&self, cx: &mut Cx<'_, P>) {
         let last = generation_of(self.context.last_generation(cx.me.id));
         cx.me.generation = cx.me.generation.max(last.saturating_add(1));
     }
 }
 
-/// Collects writes of this node for a journal on disk. [`crate::Node::restore`] restores the bytes that were taken,
-/// with the same versions and stamps. Restore the last snapshot first, then what was taken since, in the same order.
+/// A batch of this node's writes, for appending to a journal on disk.
+///
+/// Pass the bytes returned by [`Self::take`] to [`crate::Node::restore`] to restore the writes with their original
+/// versions and timestamps. Restore the latest snapshot first, followed by the later batches in order.
 #[derive(Debug)]
 pub struct Writes {
     runs: Vec<Range>,
-    /// Each in the form that it has in a snapshot.
+    /// The items, encoded as in a snapshot.
     items: Vec<u8>,
     count: u32,
-    /// The last write that was added, even if it was taken since.
+    /// The last write that was added, which is retained across calls to `take`.
     last: (Identity, u64),
-    /// The Unix time in milliseconds of the last write with a lifetime.
+    /// The Unix time, in milliseconds, of the last write with a TTL.
     date: Option<u64>,
 }
 
@@ -182,9 +190,11 @@ impl Default for Writes {
 }
 
 impl Writes {
-    /// Adds a write, and all writes of the same life since the last one that was added. So the last write of a
-    /// transaction adds all of them. Returns whether the write was still there. It is if this is called right after the
-    /// write, before the node handles anything else.
+    /// Adds a write, along with all writes with the same [`Version::life`] since the last one that was added.
+    /// Adding the last write of a transaction therefore adds the whole transaction.
+    ///
+    /// Returns false if the write is no longer in the store. That cannot happen if you call this immediately after the
+    /// write, before the node processes anything else.
     pub fn push(&mut self, kv: Kv<'_>, version: Version) -> bool {
         if kv.store.find(&version).is_none() {
             return false;
@@ -206,17 +216,17 @@ impl Writes {
         true
     }
 
-    /// Whether there is nothing to take.
+    /// Whether the batch is empty.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Returns the number of writes to take.
+    /// Returns the number of writes in the batch.
     pub fn len(&self) -> usize {
         self.count as usize
     }
 
-    /// Takes the writes as a snapshot that contains nothing else.
+    /// Empties the batch and returns it, encoded as a snapshot that contains only these writes.
     pub fn take(&mut self) -> Vec<u8> {
         let Self { runs, mut items, mut count, date, .. } =
             core::mem::replace(self, Self { last: self.last, ..Self::default() });
@@ -279,13 +289,13 @@ fn blob<'a>(reader: &mut Reader<'a>) -> Option<&'a [u8]> {
     reader.bytes(usize::try_from(len).ok()?)
 }
 
-/// Reads an item that fills all of the bytes.
+/// Decodes a key, its item and its TTL, which must span the entire input.
 pub(super) fn read_item(bytes: &[u8]) -> Option<(Key, Item, Option<Duration>)> {
     let mut reader = Reader::new(bytes);
     item(&mut reader).filter(|_| reader.rest().is_empty())
 }
 
-/// Skips an item. Returns `None` if the bytes end before it does.
+/// Skips over an encoded item. Returns `None` if it is truncated.
 fn skip_item(reader: &mut Reader<'_>) -> Option<()> {
     if reader.array()? == [1] {
         reader.bytes(16)?;

@@ -1,11 +1,12 @@
-//! A Bloom filter over the hashes in all records. It spares a new writer the search in each of them.
+//! A Bloom filter over the hashes of all retired writers, which avoids searching every retirement record for each new
+//! writer.
 
 use alloc::vec::Vec;
 
-/// Number of hashes for each word at which the filter is full. About one in a hundred new writers passes it then.
+/// The number of hashes per 64-bit word at which the filter is full. The false positive rate is then about 1%.
 const HASHES_PER_WORD: usize = 4;
 
-/// The default one lets all hashes pass, and is full.
+/// A Bloom filter. The default value matches every hash and reports that it is full.
 #[derive(Debug, Default)]
 pub(super) struct Filter {
     words: Vec<u64>,
@@ -13,7 +14,7 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// Returns a filter with room for so many hashes, and for a quarter more.
+    /// Creates a filter with capacity for `hashes` hashes, plus 25% headroom.
     pub(super) fn with_room(hashes: usize) -> Self {
         Self { words: alloc::vec![0; (hashes + hashes / 4) / HASHES_PER_WORD + 1], len: 0 }
     }

@@ -1,7 +1,8 @@
-//! Decides when the totals of a key's counters and sketches move into their ledgers.
+//! Decides when to compact a key's counters and sketches by moving the totals of departed writers into *ledgers*.
 //!
-//! Older members cannot read a ledger. So a key gets its first one only at a limit, where they would refuse to write.
-//! Newer members have a *reserve* beyond that limit, and go on writing until the ledger is there.
+//! Members of version 0.1.3 or older cannot read ledgers, so a key only gets its first ledger when it reaches a limit
+//! at which those members would reject writes anyway. Newer members may exceed that limit by a *reserve*, so that they
+//! can keep writing until the ledger is written.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -21,31 +22,32 @@ use crate::kv::{KvMut, KvState, Scope, WriteOptions};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// Interval at which a full ledger is written, so that it grows older.
+/// The interval at which a full ledger is rewritten, so that its recorded age keeps advancing.
 const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-/// Mean time between the turns of two members at a ledger.
+/// The mean delay between successive members' turns to rewrite a ledger.
 const TURN_PER_MEMBER: Duration = Duration::from_secs(10);
-/// Maximum number of writers whose keys one look searches.
+/// Maximum number of writers whose keys are examined in one scan.
 const MAX_SEARCHED: usize = 64;
-/// A key that expires sooner than this is left alone. Other members may have dropped it already.
+/// No ledger is written for a key that expires within this time, because other members may have dropped it already.
 const MIN_LIFETIME: Duration = Duration::from_secs(10);
 
 fn max_value<P>(cx: &Cx<'_, P>) -> usize {
     cx.config.kv.max_value.min(cx.budget.value)
 }
 
-/// Whether a key is about to outgrow `kv.max_value`. Before its first ledger, it is measured as older members do.
+/// Whether a key is close to exceeding `kv.max_value`. Until it has a ledger, its size is calculated as older
+/// members calculate it.
 fn is_tight<P>(cx: &Cx<'_, P>, watched: &Watched) -> bool {
     let uncounted = if watched.ledger_bytes > 0 { watched.start_bytes } else { 0 };
     watched.value_bytes - uncounted > max_value(cx) / 4 * 3
 }
 
-/// Returns the bytes of totals that are worth a write of the whole ledger.
+/// Returns the size of departed writers' totals that justifies rewriting the whole ledger.
 fn batch_bytes<P>(cx: &Cx<'_, P>) -> usize {
     (max_value(cx) / 4).min(2048).min(max_ledger_bytes(cx.config) / 4)
 }
 
-/// Returns the writes that hold a writer's totals, ascending.
+/// Returns the writes in `item` that hold the counter totals of `writer`, in ascending order.
 fn totals_of(item: &Item, writer: Identity) -> Vec<Dot<Identity>> {
     let mut totals = Vec::new();
     item.content().each_total(&mut |total, _| totals.extend(Some(*total).filter(|total| total.writer == writer)));
@@ -58,7 +60,8 @@ impl<P: Peer> KvState<P> {
         item.content().census(&self.writer_identity(*cx.me), &|_| true)
     }
 
-    /// Returns the bytes by which a key may exceed `kv.max_value` until its first ledger frees them.
+    /// Returns the number of bytes by which a key may exceed `kv.max_value` while it waits for its first ledger to
+    /// free that space.
     pub(in crate::kv) fn reserve_bytes(&self, cx: &Cx<'_, P>, item: &Item) -> usize {
         let me = self.writer_identity(*cx.me);
         let gone = item.content().census(&me, &|writer| is_gone(cx, me, *writer));
@@ -66,13 +69,14 @@ impl<P: Peer> KvState<P> {
         if expects_ledger { gone.selected_bytes.min(max_value(cx) / 3) } else { 0 }
     }
 
-    /// Whether a first ledger may free places in the context.
+    /// Whether a key is waiting for its first ledger, which may free writer slots in the causal context.
     pub(in crate::kv) fn expects_places(&self) -> bool {
         let is_waiting = |watched: &Watched| watched.ledger_bytes == 0 && watched.is_open;
         self.retiring.roll_call.older.is_none() && self.retiring.watched.values().any(is_waiting)
     }
 
-    /// Notes the new state of a key.
+    /// Starts, updates or stops tracking a changed key as a candidate for compaction. If the key shows that this node's
+    /// writer has been retired, switches to a new writer identity.
     pub(in crate::kv) fn watch_totals(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
         let census = self.census(cx, item);
         if census.is_writer_retired {
@@ -86,7 +90,8 @@ impl<P: Peer> KvState<P> {
         self.watch(cx, key, item, &census);
     }
 
-    /// Watches the keys in which the next few writers that are gone have totals, however small those keys are.
+    /// Scans the next few departed writers, and starts tracking every key that holds one of their totals, regardless of
+    /// its size.
     pub(super) fn watch_small_totals(&mut self, cx: &Cx<'_, P>) {
         let me = self.writer_identity(*cx.me);
         let mut found = Vec::new();
@@ -126,14 +131,17 @@ impl<P: Peer> KvState<P> {
         self.retiring.watched.insert(key.clone(), watched);
     }
 
-    /// Notes what another member's state has done to the totals of a key.
+    /// Checks how a merge has affected a key's counter totals. Switches to a new writer identity if one of this node's
+    /// totals was lost or has reappeared, and detects an absence beyond the horizon.
     pub(in crate::kv) fn compare_totals(&mut self, cx: &Cx<'_, P>, before: &Item, after: &Item) {
         let me = self.writer_identity(*cx.me);
         let totals_before = totals_of(before, me);
         let totals_after = totals_of(after, me);
-        // A lost total may be in a ledger that has not arrived yet. A total that began at zero would replace it.
+        // A lost total may be in a ledger that has not arrived yet. If this writer restarted from zero, its new total
+        // would overwrite that one.
         let is_lost = |total| totals_after.binary_search(total).is_err() && !after.content().has_removed(total);
-        // This writer may have counted beyond a total that has come back. Its next total would contradict that one.
+        // This writer may have counted past a total that has reappeared, in which case its next total would conflict
+        // with that one.
         let is_back = |total| totals_before.binary_search(total).is_err();
         if totals_before.iter().any(is_lost) || totals_after.iter().any(is_back) {
             self.salts.advance();
@@ -146,12 +154,14 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// A ledger may take seconds to spread. So each member draws its own threshold, or many would write the same one.
+    /// Whether this node should write the key's ledger now. A ledger may take seconds to propagate, so each member uses
+    /// a randomised threshold to avoid many members writing the same one.
     fn is_ledger_due(&self, cx: &Cx<'_, P>, watched: &Watched, census: &Census) -> bool {
         let draw = u32::from(self.salts.first.wrapping_mul(watched.revision as u16 | 1));
         let turn = TURN_PER_MEMBER * cx.table.live().len() as u32 * draw / (1 << 16);
         let waited = cx.now.since(watched.since);
-        // One member merges siblings. Two would make new ones, again and again.
+        // Only the live member with the lowest id merges concurrent ledgers. If two members did, they would keep
+        // creating new conflicts.
         let is_first = || cx.table.rows().all(|row| !row.status.is_live() || row.member.id >= cx.me.id);
         if census.has_siblings && waited >= TURN_PER_MEMBER && is_first() {
             return true;
@@ -159,19 +169,20 @@ impl<P: Peer> KvState<P> {
         if census.ledger_bytes >= max_ledger_bytes(cx.config) {
             return waited >= FULL_INTERVAL + turn;
         }
-        // Any total is worth the write of a small ledger if it holds a place that is needed.
+        // When writer slots are scarce, even a single total justifies rewriting a small ledger.
         if self.is_crowded(cx) && census.selected_bytes > census.ledger_bytes / 64 {
             return true;
         }
 
-        // A ledger grows older by the time for which its writer has known it. So new members come last.
+        // A ledger's age advances by the time for which its writer has known it, so recently started members wait
+        // longest.
         let is_new_member = watched.since < self.retiring.started_at + RESTART_TIME;
         let half = batch_bytes(cx) / 2;
         let margin = half * usize::from(is_new_member) + ((half * draw as usize) >> 16);
         census.selected_bytes >= batch_bytes(cx) + if is_tight(cx, watched) { 0 } else { margin }
     }
 
-    /// Returns a key whose ledgers should be written.
+    /// Returns the next key whose ledgers are due to be written.
     pub(super) fn next_ledger(&self, cx: &Cx<'_, P>) -> Option<(&Key, &Watched)> {
         let me = self.writer_identity(*cx.me);
         let needs_places = self.is_crowded(cx) && self.context.writers() + self.context.records.writers() >= room(cx);
@@ -200,7 +211,8 @@ impl<P: Peer> KvMut<'_, P> {
             let mut present = item.dots();
             present.retain(|dot| !is_gone(&self.cx, me, dot.writer));
             sort(&mut present);
-            // A small ledger is never folded, so it is exact after an absence of any length.
+            // The entries of a small ledger are never folded together, so it stays exact however long a member is
+            // absent.
             let may_fold = is_full || watched.ledger_bytes > max_value(&self.cx) / 2;
             let terms = Retirement {
                 is_gone: &|writer| !is_full && present.binary_search_by_key(writer, |dot| dot.writer).is_err(),
@@ -210,7 +222,7 @@ impl<P: Peer> KvMut<'_, P> {
             let options = WriteOptions { expires: item.expires.map(|at| at.since(self.cx.now)), expect: None };
             if self.update_with(key.scope(), key.name(), &options, |content, pen| content.retire(pen, &terms)).is_err()
             {
-                // It must not hold up the other keys. Its next change brings it back.
+                // Stop tracking the key so that it does not block the others. Tracking resumes when it next changes.
                 self.state.retiring.watched.remove(&key);
             }
         }

@@ -1,10 +1,12 @@
-//! Retires the writers that are gone, so that the store follows its live data and its present members.
+//! Retires departed writers, so that the size of the key-value store depends on its live data and current members
+//! instead of on its history. A *writer* is one run of a member's process that has written to the store.
 //!
-//! - A writer of which no key shows anything moves from the causal context into a *record* (see `records`).
-//! - A writer's total in a counter or sketch moves into the *ledger* of that value (see `ledgers`).
+//! - A writer whose writes are no longer referenced by any key moves from the causal context into a *retirement
+//!   record* (see `records`).
+//! - A writer's total in a counter or sketch moves into that value's *ledger* (see `ledgers`).
 //!
-//! Both moves are ordinary writes, and lose no information. So any member may make them, and none has to be sure that a
-//! writer is gone. Information is dropped only after the [`HORIZON`].
+//! Both steps are ordinary, lossless writes. Any member may therefore perform them, even without being certain that
+//! the writer has stopped. Information is only discarded after the [`HORIZON`].
 
 #[cfg(feature = "fast")]
 mod filter;
@@ -28,64 +30,71 @@ use crate::config::Config;
 use crate::identity::NodeId;
 use crate::time::Instant;
 
-/// The time within which each write has to reach each member that is to return.
+/// The retention period for retired writers. Every write must reach a member within this time for that member to rejoin
+/// safely.
 pub(super) const HORIZON: Duration = Duration::from_secs(30 * 24 * 3600);
-/// Bytes that the ledgers of a key may take for each of `kv.max_writers`. An entry of a counter takes about 14.
+/// The size limit of a key's ledgers, in bytes per writer allowed by `kv.max_writers`. A counter's entry takes
+/// about 14 bytes.
 const LEDGER_BYTES_PER_WRITER: usize = if cfg!(feature = "values") { 32 } else { 0 };
 
-/// Returns the size from which the ledgers of a key take no further writers.
+/// Returns the size at which a key's ledgers stop accepting more writers.
 pub(super) fn max_ledger_bytes(config: &Config) -> usize {
     config.kv.max_writers.saturating_mul(LEDGER_BYTES_PER_WRITER)
 }
 
-/// The room for writers, from [`Node::writers`](crate::Node::writers). Each run of a member that writes is a writer.
+/// Statistics on the store's writers and their limits, returned by [`Node::writers`](crate::Node::writers). Each
+/// run of a member's process that writes to the store is a separate writer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Writers {
     /// The number of writers that are not retired.
     pub active: usize,
-    /// The number of them at which a new writer is refused.
+    /// The number of active writers at which new writers are rejected.
     pub max_active: usize,
-    /// About the number of retired writers that are still remembered.
+    /// The approximate number of retired writers that are still tracked.
     pub retired: usize,
-    /// The size of the largest key whose counters or sketches have many writers. Its limit is `kv.max_value`.
+    /// The size in bytes of the largest key whose counters or sketches have many writers. It is limited by
+    /// `kv.max_value`.
     pub value_bytes: usize,
-    /// The most bytes that retired writers take in the counters and sketches of one key.
+    /// The largest number of bytes that retired writers occupy in the counters and sketches of any one key.
     pub ledger_bytes: usize,
-    /// The size from which that key retires no further writer.
+    /// The value of `ledger_bytes` at which a key stops retiring writers.
     pub max_ledger_bytes: usize,
-    /// A member of version 0.1.3 or older, beside which no writer is retired.
+    /// A member running version 0.1.3 or older, whose presence prevents writers from being retired.
     pub waits_for: Option<NodeId>,
-    /// When this node found that it was away for so long that the others have forgotten writers which it may know.
-    /// It has kept all its data. So it may have brought back deleted keys, and counted old additions again.
+    /// When this node detected that it had been disconnected for so long that other members have discarded retired
+    /// writers that it may still know. The node has kept all of its data, so it may have resurrected deleted keys and
+    /// counted old increments twice.
     pub missed_horizon_at: Option<Instant>,
 }
 
-/// A key whose counters or sketches have many writers.
+/// The compaction state of a key whose counters or sketches have many writers.
 #[cfg_attr(not(feature = "values"), expect(dead_code, reason = "there are no counters"))]
 #[derive(Debug)]
 struct Watched {
-    /// The revision of its ledgers, and since when this node has it.
+    /// The revision of the key's ledgers. `since` is when this node first saw that revision.
     revision: u64,
     since: Instant,
     ledger_bytes: usize,
-    /// The size of its content without the ledgers. Older members count all of it against the limit.
+    /// The size of the key's content, excluding ledgers. Older members count all of it towards `kv.max_value`.
     value_bytes: usize,
-    /// The parts of that size which this node does not count.
+    /// The size of the counters' start records. Like `reserve_bytes`, it is a part of `value_bytes` that this node
+    /// does not count towards the limit.
     start_bytes: usize,
     reserve_bytes: usize,
-    /// Whether it has totals outside of its ledgers, or sibling ledgers.
+    /// Whether the key has anything to compact: totals outside its ledgers, or concurrent ledgers.
     is_open: bool,
 }
 
-/// The state of retirement at one node.
+/// This node's state for retiring writers.
 #[derive(Debug, Default)]
 pub(super) struct Retiring {
     started_at: Instant,
-    /// The earliest time of the next look for work. It sets no timer.
+    /// The earliest time of the next check for writers to retire. No timer is set for it.
     check_at: Instant,
     pub(super) roll_call: RollCall,
-    /// The highest number of a record that this node had on its disk, or at `sampled_at`. None while the node is new.
+    /// The highest retirement record number that this node had restored from disk or had seen at `sampled_at`.
+    /// `None` if the node had no state then.
     known_record: Option<u64>,
     sampled_at: Instant,
     missed_horizon_at: Option<Instant>,
@@ -93,16 +102,17 @@ pub(super) struct Retiring {
     watched: BTreeMap<Key, Watched>,
     #[cfg(feature = "values")]
     pub(super) has_had_ledger: bool,
-    /// The last writer whose keys were searched for small counters.
+    /// The last writer whose keys were scanned for small counters.
     #[cfg(feature = "values")]
     searched: Option<crate::Identity>,
-    /// The members that have joined since, and whether they are older ones. None until they have said so.
+    /// The members that have joined since this node first saw a ledger, and whether each runs version 0.1.3 or
+    /// older. The value is `None` until the member reports its version.
     #[cfg(feature = "values")]
     joiners: BTreeMap<crate::Identity, Option<bool>>,
 }
 
 impl Retiring {
-    /// Returns the highest of one size among the watched keys.
+    /// Returns the maximum of `size` over all tracked keys.
     fn largest(&self, size: fn(&Watched) -> usize) -> usize {
         #[cfg(feature = "values")]
         let watched = self.watched.values();

@@ -1,7 +1,8 @@
-//! Lets a member of 0.1.3 or older join a cluster that has ledgers.
+//! Lets a member of version 0.1.3 or older join a cluster whose counters have ledgers (see `ledgers`).
 //!
-//! It cannot read their keys, so it would wait for their writes for ever, and request them again and again. This node
-//! therefore tells it of all writes but those. To claim fewer writes is always safe.
+//! Such a member cannot decode keys with ledgers, so it would request their writes repeatedly and never finish joining.
+//! This node therefore omits those writes from what it advertises to that member. Advertising fewer writes is always
+//! safe.
 
 use gossip_crdt::Context;
 
@@ -12,7 +13,7 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 
 impl<P: Peer> KvState<P> {
-    /// Asks a joining member for its version, if that matters and is not known.
+    /// Requests a joining member's version, if the store has had a ledger and the version is not known yet.
     pub(in crate::kv) fn greet_joiner(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if !self.retiring.has_had_ledger {
             return;
@@ -36,7 +37,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Returns the writes that a member cannot read. None while its version is awaited.
+    /// Returns the writes that the member at `addr` cannot decode. If its version is still unknown, requests it
+    /// again and returns `None`.
     pub(in crate::kv) fn unreadable_by(&mut self, cx: &mut Cx<'_, P>, addr: &P) -> Option<Context<Identity>> {
         let member = cx.table.find_addr(addr).map(|index| cx.table.row(index).member);
         match member.and_then(|member| self.retiring.joiners.get(&member)) {

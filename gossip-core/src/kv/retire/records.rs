@@ -1,10 +1,11 @@
-//! Records of retired writers: the part of the causal context that members do not compare.
+//! Retirement records, which hold the part of the causal context that members no longer exchange during anti-entropy.
 //!
-//! A record lists runs of writes of which nothing is left. That is what a delta without entries says, too. It is the value
-//! of a hidden key, so it spreads, is stored and expires as other keys do.
+//! A record lists counter ranges of departed writers that no key references any more, so it conveys the same
+//! information as a delta without entries. Each record is the value of an internal key, so it is replicated, persisted
+//! and expired like any other key. Its format is:
 //!
 //! ```text
-//! number | number of the last record that has expired | count | hashes of writers, 8 each, ascending | (first, last)...
+//! number | number of the last expired record | count | sorted writer hashes, 8 bytes each | (first, last)...
 //! ```
 
 use alloc::vec::Vec;
@@ -18,9 +19,9 @@ use crate::identity::Identity;
 use crate::kv::data::content::Blob;
 use crate::kv::data::key::Key;
 
-/// Maximum number of runs that this node puts into one record.
+/// Maximum number of counter ranges that this node puts in one record.
 pub(super) const MAX_RUNS: usize = 256;
-/// Room for the three numbers at the start of a record.
+/// The space reserved for the three numbers in a record's header.
 const HEAD_BYTES: usize = 12;
 
 type Hash = u64;
@@ -36,7 +37,7 @@ pub(super) fn key_of(record: &[u8]) -> Key {
     Key::of_record(SipHasher13::new().hash(record).to_be_bytes())
 }
 
-/// A record that the store holds.
+/// A retirement record in the store, with its header decoded.
 #[derive(Debug)]
 pub(in crate::kv) struct Record {
     pub(super) key: Key,
@@ -47,7 +48,7 @@ pub(in crate::kv) struct Record {
     pub(super) last_expired: u64,
     pub(super) count: usize,
     hashes_at: usize,
-    /// The number of writes in all its runs, modulo 2^64.
+    /// The total number of writes in the record's ranges, modulo 2^64.
     writes: u64,
 }
 
@@ -106,7 +107,7 @@ fn read_pair(reader: &mut Reader<'_>) -> Option<(u64, u64)> {
     Some((u64::decode(reader).ok()?, u64::decode(reader).ok()?))
 }
 
-/// Returns the writes of one writer that these records list.
+/// Returns the writes of `writer` that are listed in `records`.
 pub(in crate::kv) fn runs_in(records: &[Record], writer: Identity) -> Context<Identity> {
     let mut runs = Context::new();
     if !records.is_empty() {
@@ -116,13 +117,13 @@ pub(in crate::kv) fn runs_in(records: &[Record], writer: Identity) -> Context<Id
     runs
 }
 
-/// All records that the store holds.
+/// All retirement records in the store.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Records {
     pub(in crate::kv) all: Vec<Record>,
-    /// The number of writes that they list, modulo 2^64.
+    /// The total number of writes that the records list, modulo 2^64.
     pub(in crate::kv) writes: u64,
-    /// The highest number of any record so far.
+    /// The highest record number seen so far.
     pub(super) last_number: u64,
     pub(super) last_expired: u64,
     #[cfg(feature = "fast")]
@@ -130,12 +131,12 @@ pub(in crate::kv) struct Records {
 }
 
 impl Records {
-    /// Returns about the number of retired writers.
+    /// Returns the approximate number of retired writers.
     pub(super) fn writers(&self) -> usize {
         self.all.iter().map(|record| record.count).sum()
     }
 
-    /// Returns the retired writes of a writer.
+    /// Returns the writes of `writer` that are listed in any record.
     pub(in crate::kv) fn runs(&self, writer: Identity) -> Context<Identity> {
         #[cfg(feature = "fast")]
         if self.all.is_empty() || !self.filter.may_contain(hash_of(writer)) {
@@ -144,7 +145,8 @@ impl Records {
         runs_in(&self.all, writer)
     }
 
-    /// Adds the last record to the filter. A full filter is built anew, which drops the records that have expired.
+    /// Adds the newest record to the Bloom filter. A full filter is rebuilt, which also removes expired records from
+    /// it.
     #[cfg(feature = "fast")]
     fn update_filter(&mut self) {
         let mut first = self.all.len() - 1;
@@ -157,7 +159,7 @@ impl Records {
         }
     }
 
-    /// Replaces the record under a key. A new one becomes the last.
+    /// Replaces or removes the record stored under `key`. A new record is appended to `all`.
     pub(super) fn put(&mut self, key: &Key, record: Option<Record>) {
         if let Some(index) = self.all.iter().position(|known| known.key == *key) {
             let former = self.all.swap_remove(index);
@@ -177,7 +179,7 @@ impl Records {
     }
 }
 
-/// A record that is being written.
+/// A builder for a new retirement record.
 #[derive(Debug, Default)]
 pub(super) struct Draft {
     runs: Vec<(Hash, u64, u64)>,
@@ -185,7 +187,7 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    /// Adds a run, if the record then has `max_len` bytes at most.
+    /// Adds a counter range, unless the record is full or would exceed `max_len` bytes.
     pub(super) fn add(&mut self, writer: Identity, (first, last): (u64, u64), max_len: usize) {
         self.len += size_of::<Hash>() + first.size() + last.size();
         if !self.is_full(max_len) {
@@ -203,7 +205,7 @@ impl Draft {
         HEAD_BYTES + self.len > max_len || self.runs.len() == MAX_RUNS
     }
 
-    /// Encodes the record that follows all these.
+    /// Encodes the record, numbering it after all existing `records`.
     pub(super) fn finish(&self, records: &Records) -> Vec<u8> {
         let mut bytes = Vec::new();
         let put: &mut dyn FnMut(&[u8]) = &mut |piece| bytes.extend_from_slice(piece);

@@ -1,7 +1,9 @@
-//! Finds members of versions up to 0.1.3, which know neither records nor ledgers.
+//! Detects members of version 0.1.3 or older, which do not support writer retirement. Before it retires writers, a node
+//! runs a *version check* that queries all live members.
 //!
-//! The question is a request for a receipt of [`PROBE`], a writer that does not exist. An older member truthfully says
-//! that it has seen no write of it. A newer one claims the first write. A member without a store does not answer.
+//! The query is a request for a receipt for [`PROBE`], a writer that does not exist. An older member correctly
+//! responds that it has seen no writes from that writer, whereas a newer one claims to have seen the first. A
+//! member without a key-value store does not respond.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -10,7 +12,7 @@ use crate::identity::{Identity, NodeId};
 use crate::time::Instant;
 
 pub(in crate::kv) const PROBE: Identity = Identity::new(NodeId::from_bytes([0; 16]), 1);
-/// Time for which a member that has stopped is expected back.
+/// How long a stopped member is expected to take, at most, to restart.
 pub(super) const RESTART_TIME: Duration = Duration::from_secs(600);
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 const MEMBERS_PER_ROUND: usize = 128;
@@ -18,13 +20,13 @@ const TRIES: u8 = 8;
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct RollCall {
-    /// The members that have not answered, each with the number of questions to it.
+    /// The members that have not responded yet, each with the number of queries sent to it.
     unanswered: Vec<(NodeId, u8)>,
-    /// The time of the next round, while a roll call runs.
+    /// The time of the next round of queries, or `None` if no version check is in progress.
     pub(in crate::kv) round_at: Option<Instant>,
-    /// The last older member that has answered, and when it did.
+    /// The most recent member that reported an older version, and the time of its response.
     pub(super) older: Option<(NodeId, Instant)>,
-    /// The earliest time of the next question outside of a roll call.
+    /// The earliest time at which a single member may be queried outside of a version check.
     pub(super) ask_at: Instant,
 }
 
@@ -33,7 +35,8 @@ impl RollCall {
         self.unanswered.push((member, 0));
     }
 
-    /// Calls `ask`, which returns whether a member is live, for the next members. Returns whether the roll call is over.
+    /// Runs one round of queries, and returns whether the version check is complete. `ask` queries a member, or
+    /// returns false if that member is not alive.
     pub(super) fn round(&mut self, now: Instant, mut ask: impl FnMut(NodeId) -> bool) -> bool {
         for index in (0..self.unanswered.len()).rev().take(MEMBERS_PER_ROUND) {
             let (member, tries) = &mut self.unanswered[index];

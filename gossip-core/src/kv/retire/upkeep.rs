@@ -1,4 +1,5 @@
-//! Decides when to retire writers, and writes their records.
+//! Decides when to retire departed writers from the key-value store's causal context, and writes their retirement
+//! records (see `records`).
 
 use core::time::Duration;
 
@@ -17,18 +18,20 @@ use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 
-/// Minimum time between two questions outside of a roll call.
+/// Minimum interval between version queries outside of a cluster-wide version check.
 const QUESTION_INTERVAL: Duration = Duration::from_secs(10);
-/// Number of probe intervals between two notes of the last record. That is longer than a member takes to catch up.
+/// The number of probe intervals between samples of the latest record number. This is longer than a member needs to
+/// catch up.
 const SAMPLE_PROBES: u32 = 600;
-/// About eight members of a large cluster have their turns within this time.
+/// Each member delays its checks by a random offset. In a large cluster, about eight members have an offset below this
+/// many milliseconds.
 const EARLY_TURN_MS: u64 = 8192;
-/// Maximum number of writers that stay active because this node doubts their writes.
+/// Maximum number of writers that are kept active because some of their writes are in doubt.
 const MAX_DOUBTED_WRITERS: usize = 1024;
-/// Maximum number of records, and of keys with ledgers, that one turn writes.
+/// Maximum number of retirement records written in one pass. The same limit applies to ledgers.
 pub(super) const MAX_WRITES: usize = 16;
 
-/// Returns the number of writers that this node has room for.
+/// Returns the maximum number of writers that this node's configuration and memory budget allow.
 pub(super) fn room<P>(cx: &Cx<'_, P>) -> usize {
     max_writers_for_local_write(cx.config).min(cx.budget.writers)
 }
@@ -37,7 +40,7 @@ fn max_records<P>(cx: &Cx<'_, P>) -> usize {
     cx.config.kv.max_entries / 4
 }
 
-/// Guesses whether a writer will write no more. `me` is this node's writer.
+/// Guesses whether `writer` has stopped writing permanently. `me` is this node's current writer identity.
 pub(super) fn is_gone<P: Peer>(cx: &Cx<'_, P>, me: Identity, writer: Identity) -> bool {
     if writer.id == me.id {
         return writer != me;
@@ -62,7 +65,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Applies the new state of a record's key to the context.
+    /// Updates the causal context after the key of a retirement record has changed.
     pub(in crate::kv) fn note_record(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
         let value = item.content().siblings().and_then(|register| register.values().next());
         let record = value.and_then(|(write, _, bytes)| Record::read(key, *write, bytes, item.expires.is_some()));
@@ -76,7 +79,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Notes which records this node has, to notice later that it has missed some for good.
+    /// Samples the latest record number, so that this node can later detect whether any records expired before it
+    /// received them.
     pub(in crate::kv) fn sample_records(&mut self, cx: &Cx<'_, P>) {
         self.retiring.known_record = (self.context.writers() > 0).then_some(self.context.records.last_number);
         self.retiring.sampled_at = cx.now;
@@ -88,14 +92,14 @@ impl<P: Peer> KvState<P> {
         self.context.keep_retired(cx.hashes, self.retiring.roll_call.older.is_some());
     }
 
-    /// Asks one member for its version, unless another one was asked lately.
+    /// Queries one member's version, unless any member was queried recently.
     pub(in crate::kv) fn ask_version(&mut self, cx: &mut Cx<'_, P>, member: NodeId) {
         let Some(index) = cx.table.find(member).filter(|_| cx.now >= self.retiring.roll_call.ask_at) else { return };
         self.retiring.roll_call.ask_at = cx.now + QUESTION_INTERVAL;
         self.intents.push(cx.stats, Target::member(cx.table, index), Intent::RequestReceipt(PROBE));
     }
 
-    /// Returns whether an older member is there, or may return.
+    /// Returns whether a member that does not support retirement is present or may return.
     fn waits_for_older(&mut self, cx: &mut Cx<'_, P>) -> bool {
         let Some((member, heard_at)) = self.retiring.roll_call.older else { return false };
         match cx.table.find(member).map(|index| cx.table.row(index).status) {
@@ -106,19 +110,19 @@ impl<P: Peer> KvState<P> {
         true
     }
 
-    /// Whether more than three quarters of the room for writers are used.
+    /// Whether more than three quarters of the writer slots are in use.
     pub(in crate::kv) fn is_crowded(&self, cx: &Cx<'_, P>) -> bool {
         self.context.writers() > room(cx) / 4 * 3
     }
 
-    /// Looks for work, and begins a roll call if there is some. Returns whether it did.
+    /// Checks for writers to retire. If there are any, starts a version check and returns true.
     fn check(&mut self, cx: &mut Cx<'_, P>) -> bool {
         let is_sample_due = cx.now >= self.retiring.sampled_at + cx.config.membership.probe_interval * SAMPLE_PROBES;
         if is_sample_due {
             self.sample_records(cx);
         }
-        // About one member of the cluster looks in each second, so that few do the same work. A look costs time for each
-        // writer.
+        // Stagger the checks so that about one member per second runs one, which avoids duplicate work. The interval
+        // also grows with the number of writers, because the cost of a check does.
         let turn = (u64::from(self.salts.first) * cx.table.live().len() as u64) >> 6;
         self.retiring.check_at = cx.now + Duration::from_millis(500 + turn + self.context.writers() as u64 / 16);
         if self.is_crowded(cx) {
@@ -131,7 +135,7 @@ impl<P: Peer> KvState<P> {
             return false;
         }
 
-        // An older member should be known before a key needs a ledger. It may be cut off by then.
+        // Detect older members before a key needs a ledger, because they may be unreachable by then.
         let expects_ledger = is_sample_due
             && self.retiring.largest(|watched| watched.ledger_bytes) == 0
             && self.retiring.largest(|watched| watched.value_bytes) > cx.config.kv.max_value / 2;
@@ -147,10 +151,10 @@ impl<P: Peer> KvState<P> {
         has_work
     }
 
-    /// Returns a new record, if enough writers are gone of which no key shows anything.
+    /// Returns a new retirement record if enough departed writers are no longer referenced by any key.
     fn next_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
         let shown = self.store.shown_writers();
-        // The record itself holds one writer.
+        // Retire at least two writers, because the record itself keeps one writer active.
         let mut needed = (room(cx).saturating_sub(shown) / 3).clamp(2, MAX_RUNS);
         if self.context.writers() < shown + needed || self.context.records.all.len() >= max_records(cx) {
             return None;
@@ -158,7 +162,8 @@ impl<P: Peer> KvState<P> {
 
         let me = self.writer_identity(*cx.me);
         let max_len = cx.config.kv.max_value.min(cx.budget.value);
-        // A new member is sure of all writes in a record. So doubted ones stay out of it while there is room.
+        // A new member treats all writes in a record as resolved, so exclude writers whose writes are in doubt for as
+        // long as capacity allows.
         let keeps_doubted = !self.is_crowded(cx) && self.context.writers() < shown + MAX_DOUBTED_WRITERS;
         let mut draft = Draft::default();
         for (writer, runs) in self.context.writers_after(None) {
@@ -167,7 +172,7 @@ impl<P: Peer> KvState<P> {
             }
             needed = needed.saturating_sub(1);
             if !draft.is_full(max_len) {
-                // A writer with many gaps takes several records.
+                // A writer with many gaps may span several records.
                 let retired = self.context.records.runs(writer);
                 let open = runs.iter().filter(|run| !retired.of(&writer).contains(run));
                 open.for_each(|run| draft.add(writer, *run, max_len));
@@ -176,7 +181,8 @@ impl<P: Peer> KvState<P> {
         (needed == 0 && !draft.is_empty()).then(|| Blob::from(&*draft.finish(&self.context.records)))
     }
 
-    /// Returns the oldest record without an expiry, if the later ones list as many writers as there is room for.
+    /// Returns the oldest record without a TTL if it is time to let it expire: either the later records already list as
+    /// many writers as this node has slots for, or there are too many records.
     fn surplus_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
         let mut oldest: Option<&Record> = None;
         let mut records = 0;
@@ -197,12 +203,14 @@ impl<P: Peer> KvState<P> {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Looks for work, or goes on with the roll call. Does the work once no member has turned out to be too old for it.
+    /// Checks for writers to retire, or continues the current version check. Writes the ledgers and records once that
+    /// check completes without finding an older member.
     #[inline(never)]
     pub(crate) fn retire_writers(&mut self) {
         let expects_members = self.state.is_joining || self.membership.absent_members() > 0;
         let misses_members = expects_members && self.cx.now < self.state.retiring.started_at + RESTART_TIME;
-        // They may be older ones. Records do them no harm, so a node that could not write otherwise does not wait.
+        // The missing members may run an older version. Records do not harm such members, so a node that has run out of
+        // writer slots does not wait for them.
         let may_wait = self.state.is_joining || self.state.context.writers() < room(&self.cx);
         if self.check_running().is_err() || misses_members && may_wait {
             return self.state.retiring.roll_call.cancel();
@@ -234,7 +242,8 @@ impl<P: Peer> KvMut<'_, P> {
         self.is_upkeep = false;
     }
 
-    /// Lets a surplus record expire, or writes a new one. After a failure the writers stay, which [`Writers`] shows.
+    /// Sets a TTL on a surplus record, or else writes a new record. If the write fails, the writers stay active and
+    /// are still reported in [`Writers`].
     fn write_record(&mut self) -> Option<()> {
         let surplus = self.state.surplus_record(&self.cx);
         let options = WriteOptions { expires: surplus.is_some().then_some(HORIZON), expect: None };

@@ -37,8 +37,11 @@ const MIN_ROUNDS_WITHOUT_PROFILES: u8 = 6;
 /// responses take two more.
 const RELAY_SEARCH_ACK_TIMEOUTS: u32 = 4;
 
-/// Whether this node's event loop is so slow that a round would take several suspicion timeouts. In that case any
-/// recent response shows that the node is not isolated, and helpers and observers probe concurrently.
+/// Whether one iteration of this node's event loop takes longer than the probe interval.
+///
+/// A round of indirect probes would then last several suspicion timeouts, so failure detection takes two shortcuts. Any
+/// recent response counts as proof that this node is not isolated, and the suspect's observers start probing without
+/// waiting for the helpers to finish.
 fn is_loop_slow<P: Peer>(cx: &Cx<'_, P>) -> bool {
     timing::loop_interval(cx) > cx.config.membership.probe_interval
 }

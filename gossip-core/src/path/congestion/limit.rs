@@ -82,8 +82,12 @@ impl Limit {
         self.bytes = self.bytes.saturating_add(share + (PACKET / 2 * len).div_ceil(self.bytes));
     }
 
-    /// Handles the loss of `len` bytes. At most once per round trip, the window shrinks to 0.7 times the bytes
-    /// delivered in that round trip, which is CUBIC's factor (RFC 9438 §4.6).
+    /// Shrinks the window after `len` bytes were lost. Losses are ignored unless `has_queue` indicates congestion.
+    ///
+    /// If the lost packet was sent after the last multiplicative decrease, the window is set to 0.7 times the
+    /// smaller of itself and `in_flight`, which is CUBIC's factor (RFC 9438 §4.6). This happens at most once per
+    /// round trip. Each loss of an earlier packet subtracts another 0.7 times `len`. The window never falls below
+    /// `MIN_LIMIT`.
     pub(crate) fn on_loss(&mut self, now: Instant, sent_at: Instant, len: usize, in_flight: usize, has_queue: bool) {
         if !has_queue {
             return;
