@@ -8,13 +8,13 @@ use gossip_crdt::Register;
 use gossip_reconcile::KeyRange;
 
 use super::data::content::Content;
-use super::data::item::Held;
+use super::data::item::StoredItem;
 use super::data::key::Key;
 use super::data::lifetime::ends_with_run;
 use super::data::stable::Stability;
 use super::data::store::Store;
 #[cfg(feature = "reports")]
-use super::reports::acks::{Acks, Awaiting};
+use super::reports::acks::{Acks, PendingAcks};
 use super::retire::records::{Record, runs_in};
 use super::{KvState, Scope, Version, own};
 use crate::identity::Identity;
@@ -36,15 +36,15 @@ pub struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    fn of(key: &'a Key, held: &'a Held) -> Option<Self> {
+    fn of(key: &'a Key, stored: &'a StoredItem) -> Option<Self> {
         let scope = key.scope();
-        let (dot, value) = held.value(matches!(scope, Scope::Own(_))).filter(|_| !key.is_record())?;
+        let (dot, value) = stored.value(matches!(scope, Scope::Own(_))).filter(|_| !key.is_record())?;
         Some(Self { scope, key: key.name(), value, version: Version::from(&dot) })
     }
 }
 
-fn shown(key: &Key, held: &Held) -> Content {
-    let content = held.view().content().clone();
+fn unsigned_content(key: &Key, stored: &StoredItem) -> Content {
+    let content = stored.view().content().clone();
     if matches!(key.scope(), Scope::Own(_)) { own::content(content) } else { content }
 }
 
@@ -52,7 +52,7 @@ fn shown(key: &Key, held: &Held) -> Content {
 #[derive(Clone, Copy, Debug)]
 pub struct Holding<'a> {
     key: &'a Key,
-    held: &'a Held,
+    stored: &'a StoredItem,
     now: Instant,
 }
 
@@ -69,49 +69,49 @@ impl<'a> Holding<'a> {
 
     /// Returns the key's plain value and its version, or `None` if the key has no plain value.
     pub fn entry(&self) -> Option<Entry<'a>> {
-        Entry::of(self.key, self.held)
+        Entry::of(self.key, self.stored)
     }
 
     /// Returns the value of [`Self::entry`] as [`Bytes`]. A large value shares its memory with the store instead of
     /// being copied.
     pub fn value_bytes(&self) -> Option<Bytes> {
-        self.held.bytes(matches!(self.scope(), Scope::Own(_)))
+        self.stored.bytes(matches!(self.scope(), Scope::Own(_)))
     }
 
     /// Whether the key holds just one plain value without a TTL, so that [`Self::entry`] describes it completely.
     /// This check is cheaper than reading the content.
     pub fn is_plain(&self) -> bool {
-        matches!(self.held, Held::Plain { .. })
+        matches!(self.stored, StoredItem::Plain { .. })
     }
 
     /// Returns the key's entire content, including any counters, sets and maps.
     pub fn content(&self) -> Content {
-        shown(self.key, self.held)
+        unsigned_content(self.key, self.stored)
     }
 
     /// Calls `read` with the key's [content](Self::content). This avoids copying a large set or map.
     pub fn with_content<R>(&self, read: impl FnOnce(&Content) -> R) -> R {
-        match self.held {
+        match self.stored {
             // Only registers carry signatures, which `content` has to remove.
-            Held::Rich(item) if item.content().siblings().is_none() => read(item.content()),
+            StoredItem::Rich(item) if item.content().siblings().is_none() => read(item.content()),
             _ => read(&self.content()),
         }
     }
 
     /// Returns the versions of the key's latest writes. There is more than one only after concurrent writes.
     pub fn versions(&self) -> Vec<Version> {
-        self.held.heads().iter().map(Version::from).collect()
+        self.stored.heads().iter().map(Version::from).collect()
     }
 
     /// Returns the remaining TTL, or `None` if the key does not expire.
     pub fn expires_in(&self) -> Option<Duration> {
-        self.held.view().expires.map(|at| at.since(self.now))
+        self.stored.view().expires.map(|at| at.since(self.now))
     }
 
     /// Whether the key is ephemeral, meaning that its owner wrote it with the lifetime
     /// [`THIS_RUN`](super::WriteOptions::THIS_RUN).
     pub fn ends_with_run(&self) -> bool {
-        self.key.owner().is_some() && matches!(self.held, Held::Rich(item) if ends_with_run(item, self.now))
+        self.key.owner().is_some() && matches!(self.stored, StoredItem::Rich(item) if ends_with_run(item, self.now))
     }
 }
 
@@ -124,7 +124,7 @@ pub type Merge = fn(&[u8], &[&[u8]]) -> Vec<u8>;
 pub struct Kv<'a> {
     pub(super) store: &'a Store,
     #[cfg(feature = "reports")]
-    awaiting: &'a Awaiting,
+    pending_acks: &'a PendingAcks,
     stability: &'a Stability,
     records: &'a [Record],
     merge_functions: &'a [(Vec<u8>, Merge)],
@@ -141,7 +141,7 @@ impl<'a> Kv<'a> {
         Self {
             store,
             #[cfg(feature = "reports")]
-            awaiting: &state.awaiting,
+            pending_acks: &state.pending_acks,
             stability,
             records: &state.context.records.all,
             merge_functions,
@@ -165,8 +165,8 @@ impl<'a> Kv<'a> {
     /// Returns a view of a key with content of any type, or `None` if the key does not exist.
     pub fn key(&self, scope: Scope, key: &[u8]) -> Option<Holding<'a>> {
         let slot = self.store.index().slot(Key::new(scope, key).as_ref())?;
-        let holding = Holding { key: self.store.index().key(slot)?, held: self.store.at(slot)?, now: self.now };
-        (holding.held.is_visible() && !holding.key.is_record()).then_some(holding)
+        let holding = Holding { key: self.store.index().key(slot)?, stored: self.store.at(slot)?, now: self.now };
+        (holding.stored.is_visible() && !holding.key.is_record()).then_some(holding)
     }
 
     /// Returns the keys in `scope` that start with `prefix`, in ascending order.
@@ -194,17 +194,17 @@ impl<'a> Kv<'a> {
 
     fn holdings(&self, range: &KeyRange) -> impl Iterator<Item = Holding<'a>> + use<'a> {
         let now = self.now;
-        let held = self.store.range(range).filter(|(key, held)| held.is_visible() && !key.is_record());
-        held.map(move |(key, held)| Holding { key, held, now })
+        let stored = self.store.range(range).filter(|(key, stored)| stored.is_visible() && !key.is_record());
+        stored.map(move |(key, stored)| Holding { key, stored, now })
     }
 
     /// Returns all concurrent values of a key, in ascending version order. Usually there is only one.
     pub fn siblings(&self, scope: Scope, key: &[u8]) -> Vec<(Version, Vec<u8>)> {
-        let item = self.store.view_unless_hidden(&Key::new(scope, key));
+        let item = self.store.view_unless_expired(&Key::new(scope, key));
         let register = item.as_ref().and_then(|item| item.content().siblings());
         let values = register.into_iter().flat_map(Register::values);
         let own = matches!(scope, Scope::Own(_));
-        values.map(|(dot, _, value)| (Version::from(dot), own::seen(own, value).to_vec())).collect()
+        values.map(|(dot, _, value)| (Version::from(dot), own::payload(own, value).to_vec())).collect()
     }
 
     /// Returns the value of a key, combining concurrent values with the [merge function](super::KvMut::merge_with)
@@ -228,14 +228,14 @@ impl<'a> Kv<'a> {
 
     /// Returns a key's entire content, including any counters, sets and maps.
     pub fn content(&self, scope: Scope, key: &[u8]) -> Option<Content> {
-        let held = self.store.get(&Key::new(scope, key)).filter(|held| held.is_visible())?;
-        Some(shown(&Key::new(scope, key), held))
+        let stored = self.store.get(&Key::new(scope, key)).filter(|stored| stored.is_visible())?;
+        Some(unsigned_content(&Key::new(scope, key), stored))
     }
 
     /// Returns the versions of a key's latest writes. There is more than one only after concurrent writes. A deletion
     /// is included for as long as its tombstone is retained.
     pub fn versions(&self, scope: Scope, key: &[u8]) -> Vec<Version> {
-        let item = self.store.view_unless_hidden(&Key::new(scope, key)).unwrap_or_default();
+        let item = self.store.view_unless_expired(&Key::new(scope, key)).unwrap_or_default();
         item.heads().iter().map(Version::from).collect()
     }
 
@@ -246,12 +246,12 @@ impl<'a> Kv<'a> {
 
     /// Returns the entries whose key starts with `prefix`, in ascending key order.
     pub fn prefix(&self, scope: Scope, prefix: &[u8]) -> impl Iterator<Item = Entry<'a>> + use<'a> {
-        self.store.range(&Key::range(scope, prefix)).filter_map(|(key, held)| Entry::of(key, held))
+        self.store.range(&Key::range(scope, prefix)).filter_map(|(key, stored)| Entry::of(key, stored))
     }
 
     /// Returns all entries in ascending key order: shared keys first, then the others grouped by owner.
     pub fn iter(&self) -> impl Iterator<Item = Entry<'a>> + use<'a> {
-        self.store.range(&KeyRange::all()).filter_map(|(key, held)| Entry::of(key, held))
+        self.store.range(&KeyRange::all()).filter_map(|(key, stored)| Entry::of(key, stored))
     }
 
     /// Returns the number of keys, excluding deleted and expired ones.
@@ -267,13 +267,13 @@ impl<'a> Kv<'a> {
     /// Returns the number of tombstones, which record deleted keys. They are evicted early if the store needs the
     /// space.
     pub fn tombstones(&self) -> usize {
-        self.store.remains().len() - self.store.remains().hidden()
+        self.store.dead_entries().len() - self.store.dead_entries().expired()
     }
 
     /// Returns the approximate memory, in bytes, of the expired counters, sets and other typed keys that are retained.
     /// They prevent an absent member from resurrecting an older value when it returns.
     pub fn expired_bytes(&self) -> usize {
-        self.store.remains().hidden_bytes()
+        self.store.dead_entries().expired_bytes()
     }
 
     /// Returns the limit on [`Self::expired_bytes`], above which the oldest keys are evicted. Keys that expired in the
@@ -319,7 +319,7 @@ impl<'a> Kv<'a> {
     /// [`await_acks`](super::KvMut::await_acks).
     #[cfg(feature = "reports")]
     pub fn acks(&self, version: Version) -> Option<Acks<'a>> {
-        self.awaiting.acks(version)
+        self.pending_acks.acks(version)
     }
 
     /// Returns a number that increases whenever an entry changes. Comparing it with an earlier result is a cheap way to
@@ -335,7 +335,7 @@ mod tests {
     use crate::{Config, Node, NodeId};
 
     #[test]
-    fn pages_of_keys_make_the_whole_list() {
+    fn keys_after_resumes_the_listing() {
         let me = Identity::new(NodeId::from_name("a"), 1);
         let mut node = Node::<u64>::new(me, 1, Config::lan(), [1; 32], Instant::ZERO).unwrap();
         let own = Scope::Own(me.id);

@@ -21,7 +21,7 @@
 mod data;
 mod error;
 mod facade;
-mod forget;
+mod gc;
 mod large;
 mod own;
 mod persist;
@@ -48,7 +48,7 @@ pub use reports::acks::{Acks, Quorum};
 #[cfg(feature = "reports")]
 pub use reports::report::{Cost, Diff, DiffId, Difference, End};
 pub use retire::Writers;
-pub(crate) use sending::hand_over::WriteHandOver;
+pub(crate) use sending::handoff::WriteHandoff;
 pub use version::{KvEvent, Pen, Scope, Version};
 pub use write::{Expect, KvMut, WriteOptions};
 
@@ -62,31 +62,31 @@ use self::data::context::{Context, encode_beyond};
 use self::data::key::Key;
 use self::data::stable::Stability;
 use self::data::store::Store;
-use self::forget::doubts::Doubts;
-use self::forget::inquiry::{self, Inquirer};
-use self::forget::renewals::Contact;
-use self::forget::retention::Retention;
-use self::large::fetch::Fetching;
-use self::large::parts::Serving;
-use self::own::run::RunKeys;
+use self::gc::doubts::Doubts;
+use self::gc::inquiry::{self, DoubtResolver};
+use self::gc::renewals::Connectivity;
+use self::gc::retention::Retention;
+use self::large::fetch::Downloads;
+use self::large::parts::Uploads;
+use self::own::ephemeral::EphemeralKeys;
 use self::own::signed::OwnKeys;
-use self::repair::arrival::Frame;
+use self::repair::backoff::Stalemates;
 use self::repair::catch_up::CatchingUp;
 use self::repair::compare::{self, Comparison};
 use self::repair::frames_in_flight::FramesInFlight;
-use self::repair::futile::Stalemates;
-use self::repair::partial::PartialView;
+use self::repair::partial::PartialReplica;
 use self::repair::pull::{Pull, Span};
 use self::repair::steady::SteadyWrites;
-use self::repair::sync::{DeltaIntent, MAX_BEYOND};
-use self::reports::acks::Awaiting;
-use self::retire::Retiring;
-use self::retire::roll_call::PROBE;
+use self::repair::streamed_response::ResponseSection;
+use self::repair::sync::{DeltaIntent, MAX_GAP_BYTES};
+use self::reports::acks::PendingAcks;
+use self::retire::RetirementState;
+use self::retire::version_check::VERSION_PROBE;
+#[cfg(feature = "broadcast")]
+use self::sending::broadcast;
+#[cfg(feature = "broadcast")]
+pub(crate) use self::sending::broadcast::TOPIC;
 use self::sending::push::RumourQueue;
-#[cfg(feature = "broadcast")]
-use self::sending::spread;
-#[cfg(feature = "broadcast")]
-pub(crate) use self::sending::spread::TOPIC;
 use self::version::{Salts, generation_of, writer_of};
 use crate::config::KvConfig;
 use crate::identity::{Identity, NodeId};
@@ -153,22 +153,22 @@ pub(crate) struct KvState<P> {
     context: Context,
     /// The keys whose TTL was reduced after a restart by the downtime, as measured by the wall clock. That clock may be
     /// wrong, so when such a key expires on this node, it must not be deleted on other members.
-    expiring_by_date: BTreeSet<Key>,
+    wall_clock_expiries: BTreeSet<Key>,
     /// The writes that this node has seen, but cannot prove were superseded. `resolver` obtains that proof from
     /// other members.
     doubts: Doubts,
-    inquirer: Inquirer<P>,
+    resolver: DoubtResolver<P>,
     /// Limits the memory used by expired entries, and schedules their removal.
     retention: Retention,
     /// Tracks interruptions in connectivity, during which this node may have missed the renewal of a key's TTL.
-    contact: Contact,
+    connectivity: Connectivity,
     /// Reclaims the space used by deleted counters.
     #[cfg(feature = "values")]
-    purger: forget::counters::Purger,
+    purger: gc::counters::Purger,
     /// Tracks the writes that this node has rejected because of its storage limits.
-    partial: PartialView,
+    partial: PartialReplica,
     /// Tracks ephemeral keys, which are deleted when their owner's process stops.
-    run_keys: RunKeys,
+    ephemeral_keys: EphemeralKeys,
     steady_writes: SteadyWrites,
     #[cfg(feature = "broadcast")]
     early_changes: large::early::EarlyChanges,
@@ -191,7 +191,7 @@ pub(crate) struct KvState<P> {
     /// The time at which new writes are next sent, either as broadcast messages or as rumours.
     push_at: Option<Instant>,
     #[cfg(feature = "broadcast")]
-    broadcast_progress: spread::BroadcastProgress,
+    broadcast_progress: broadcast::BroadcastProgress,
     /// This node's anti-entropy requests: the one in flight, and the next one.
     pull: Pull<P>,
     /// Backoff state for differences between replicas that anti-entropy has failed to reduce.
@@ -204,15 +204,15 @@ pub(crate) struct KvState<P> {
     /// The key-by-key comparison that this node has started with another member.
     comparison: Comparison<P>,
     /// The large keys that this node is downloading in parts.
-    fetching: Fetching<P>,
+    downloads: Downloads<P>,
     /// Other members' requests for parts of large keys.
-    serving: Serving<P>,
+    uploads: Uploads<P>,
     /// Tracks which writes every member is known to have seen.
     stability: Stability,
     /// The state of writer retirement, which compacts the metadata of departed writers.
-    retiring: Retiring,
+    retirement: RetirementState,
     /// The writes for which the application awaits acknowledgements from other members.
-    awaiting: Awaiting,
+    pending_acks: PendingAcks,
     /// Signs and verifies the values of keys that only their owner may write.
     own: OwnKeys,
     /// The application's functions for combining concurrent values, each with the key prefix that it applies to.
@@ -229,15 +229,15 @@ impl<P: Peer> KvState<P> {
             store: Store::new(hashes, config.max_entries),
             context: Context::default(),
             clock: Clock::new(u64::try_from(config.max_clock_drift.as_millis()).unwrap_or(u64::MAX)),
-            expiring_by_date: BTreeSet::new(),
+            wall_clock_expiries: BTreeSet::new(),
             doubts: Doubts::new(usize::MAX),
-            inquirer: Inquirer::new(now),
+            resolver: DoubtResolver::new(now),
             retention: Retention::new(now),
-            contact: Contact::default(),
+            connectivity: Connectivity::default(),
             #[cfg(feature = "values")]
-            purger: forget::counters::Purger::default(),
-            partial: PartialView::default(),
-            run_keys: RunKeys::default(),
+            purger: gc::counters::Purger::default(),
+            partial: PartialReplica::default(),
+            ephemeral_keys: EphemeralKeys::default(),
             steady_writes: SteadyWrites::default(),
             #[cfg(feature = "broadcast")]
             early_changes: large::early::EarlyChanges::default(),
@@ -250,17 +250,17 @@ impl<P: Peer> KvState<P> {
             rumours: RumourQueue::default(),
             push_at: None,
             #[cfg(feature = "broadcast")]
-            broadcast_progress: spread::BroadcastProgress::new(placeholder_writer),
+            broadcast_progress: broadcast::BroadcastProgress::new(placeholder_writer),
             pull: Pull::new(now),
             stalemates: Stalemates::default(),
             mismatched_pages: 0,
             frames_in_flight: FramesInFlight::new(),
             comparison: Comparison::default(),
-            fetching: Fetching::default(),
-            serving: Serving::default(),
+            downloads: Downloads::default(),
+            uploads: Uploads::default(),
             stability: Stability::default(),
-            retiring: Retiring::new(now),
-            awaiting: Awaiting::default(),
+            retirement: RetirementState::new(now),
+            pending_acks: PendingAcks::default(),
             own: OwnKeys::default(),
             merge_functions: Vec::new(),
             tracking: None,
@@ -278,12 +278,14 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Whether garbage collection or other background maintenance is due. It runs when a [`KvMut`] is created.
-    pub(crate) fn is_upkeep_due(&self, now: Instant) -> bool {
+    pub(crate) fn is_maintenance_due(&self, now: Instant) -> bool {
         #[cfg(feature = "values")]
         if self.purger.is_due(now) {
             return true;
         }
-        self.is_retirement_due(now) || self.run_keys.is_due(now) || self.retention.is_due(self.store.remains(), now)
+        self.is_retirement_due(now)
+            || self.ephemeral_keys.is_due(now)
+            || self.retention.is_due(self.store.dead_entries(), now)
     }
 
     /// Returns the number of writes that this node has seen.
@@ -323,9 +325,9 @@ impl<P: Peer> KvState<P> {
         let runs = self.context.seen(writer);
         let contiguous_through = match *runs {
             [(1, last), ..] => last,
-            _ => u64::from(writer == PROBE),
+            _ => u64::from(writer == VERSION_PROBE),
         };
-        let ranges_after_gaps = encode_beyond(&runs, contiguous_through, MAX_BEYOND);
+        let ranges_after_gaps = encode_beyond(&runs, contiguous_through, MAX_GAP_BYTES);
         let receipt = Receipt::Answer(Seen::new(writer, contiguous_through, &ranges_after_gaps));
         _ = packet.section(tag::KV_RECEIPT, |section| receipt.write(section));
     }
@@ -350,24 +352,24 @@ impl<P: Peer> KvState<P> {
 
     /// Compares the fingerprint of another member's store with the local one. Schedules anti-entropy if they differ.
     fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u64) {
-        self.note_frame(cx, from, Frame::End);
+        self.on_response_frame(cx, from, ResponseSection::End);
         self.update_stability(cx);
         let is_same = fingerprint == self.fingerprint();
         if from.is_known() {
-            self.review_refusals(cx.now, is_same);
-            self.inquire(cx, from.addr, is_same);
+            self.expire_rejections(cx.now, is_same);
+            self.resolve_doubts(cx, from.addr, is_same);
         }
 
         if is_same {
             // The sender has seen every write that this node has seen, so this also acknowledges all of them.
             self.confirmed_through = self.last_write.counter;
             if from.is_known() {
-                self.stability.has_all(from.sender);
-                self.awaiting.acknowledge(cx, from.sender.id, |_| true);
+                self.stability.record_in_sync(from.sender);
+                self.pending_acks.acknowledge(cx, from.sender.id, |_| true);
             }
         } else if from.is_known() {
-            self.stability.has(from.sender, fingerprint);
-            self.give_up_gone_partners(cx);
+            self.stability.record_peer_fingerprint(from.sender, fingerprint);
+            self.cancel_departed_repairs(cx);
             if self.try_repair(cx, fingerprint) {
                 self.on_differing_probe(cx, from.addr, fingerprint);
             }
@@ -376,18 +378,18 @@ impl<P: Peer> KvState<P> {
 
     /// Cancels any repair that is waiting for a member that is no longer alive, because it blocks all other repairs.
     /// Waiting for the timeout could take minutes if round-trip times were measured during a latency spike.
-    fn give_up_gone_partners(&mut self, cx: &Cx<'_, P>) {
+    fn cancel_departed_repairs(&mut self, cx: &Cx<'_, P>) {
         let is_gone = |addr: &P| cx.table.find_addr(addr).is_none();
-        self.pull.give_up(&is_gone);
-        self.comparison.give_up(cx.now, &is_gone);
-        self.fetching.give_up(&is_gone);
+        self.pull.cancel_departed(&is_gone);
+        self.comparison.cancel_departed(cx.now, &is_gone);
+        self.downloads.cancel_departed(&is_gone);
     }
 
     /// Returns whether the backoff allows a request to a member with this fingerprint, and records the attempt if so.
     fn try_repair(&mut self, cx: &Cx<'_, P>, fingerprint: u64) -> bool {
         // A store that has exhausted its memory budget still adds overwritten writes to its context. That does not
         // count as progress.
-        let is_full = cx.budget.is_set() && !self.has_room_for_remote(cx.budget, cx.budget.value / 2);
+        let is_full = cx.budget.is_set() && !self.has_capacity_for_remote(cx.budget, cx.budget.value / 2);
         let own = (if is_full { 0 } else { self.context.fingerprint() }, self.store.fingerprint_of_all());
         self.stalemates.try_repair(cx.now, own, fingerprint, cx.budget)
     }
@@ -395,7 +397,7 @@ impl<P: Peer> KvState<P> {
     /// Whether new writes are sent as broadcast messages. Otherwise they are pushed to random members.
     #[cfg(feature = "broadcast")]
     fn uses_broadcast(cx: &Cx<'_, P>) -> bool {
-        spread::uses_broadcast(cx.config)
+        broadcast::uses_broadcast(cx.config)
     }
 
     #[cfg(not(feature = "broadcast"))]
@@ -415,7 +417,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         self.expire(cx);
         let is_known_sender = from.is_known();
         if cfg!(feature = "values") && is_known_sender {
-            self.contact.record_packet(cx);
+            self.connectivity.record_packet(cx);
         }
         if let Some(state) = self.catching_up.as_ref().filter(|_| is_known_sender) {
             (state.track)(self, cx, from, &section);
@@ -424,7 +426,9 @@ impl<P: Peer> Protocol<P> for KvState<P> {
 
         // Writes and fingerprints are accepted from any sender. All other sections require a known sender.
         match section {
-            Section::Entries(entries) if entries.bytes() == 0 => self.note_frame(cx, from, Frame::Opening),
+            Section::Entries(entries) if entries.bytes() == 0 => {
+                self.on_response_frame(cx, from, ResponseSection::Opening)
+            }
             Section::Entries(entries) => self.handle_entries(cx, from, entries),
             Section::Delta(delta) => self.handle_repair_delta(cx, from, delta),
             Section::Summary(fingerprint) => self.handle_fingerprint(cx, from, fingerprint),
@@ -432,10 +436,10 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             Section::Receipt(Receipt::Question(writer)) if is_known_sender => {
                 self.intents.push(cx.stats, Target::answer(from), Intent::Receipt(writer));
             }
-            Section::Receipt(Receipt::Answer(seen)) if is_known_sender && seen.writer == PROBE => {
+            Section::Receipt(Receipt::Answer(seen)) if is_known_sender && seen.writer == VERSION_PROBE => {
                 #[cfg(feature = "values")]
-                self.note_version(from.sender, seen.through == 0);
-                self.hear_roll_call(cx, from.sender.id, seen.through == 0);
+                self.record_version(from.sender, seen.through == 0);
+                self.handle_version_response(cx, from.sender.id, seen.through == 0);
             }
             Section::Receipt(Receipt::Answer(seen)) if is_known_sender => self.handle_receipt(cx, from, &seen),
             Section::Question(question) if is_known_sender => self.handle_question(cx, from, question),
@@ -449,7 +453,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             _ => (),
         }
         if core::mem::take(&mut self.context.was_offered_retired) && is_known_sender {
-            self.ask_version(cx, from.sender.id);
+            self.request_version(cx, from.sender.id);
         }
     }
 
@@ -458,18 +462,18 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         self.pull_if_due(cx);
         self.compare_if_due(cx);
         self.fetch_if_due(cx);
-        self.ask_if_due(cx);
+        self.request_acks_if_due(cx);
         self.expire(cx);
-        self.forget_old_remains(cx);
-        self.review_refusals(cx.now, cx.table.len() == 1);
-        self.serving.encodings.drop_idle(cx.now);
+        self.collect_tombstones(cx);
+        self.expire_rejections(cx.now, cx.table.len() == 1);
+        self.uploads.encodings.drop_idle(cx.now);
         #[cfg(feature = "broadcast")]
         self.early_changes.trim(cx);
     }
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, from: Option<&Source<'_, P>>) {
         if let Some(from) = from {
-            self.inquirer.end_packet();
+            self.resolver.end_packet();
             self.request_priority_keys(cx, from);
         }
         #[cfg(not(feature = "broadcast"))]
@@ -481,15 +485,15 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             self.push_at,
             self.pull.poll_timeout(),
             self.comparison.poll_timeout(),
-            self.fetching.poll_timeout(),
-            self.awaiting.poll_timeout(),
+            self.downloads.poll_timeout(),
+            self.pending_acks.poll_timeout(),
             self.store.poll_timeout(),
-            self.retention.poll_timeout(self.store.remains()),
+            self.retention.poll_timeout(self.store.dead_entries()),
             self.own.poll_timeout(),
-            self.run_keys.poll_timeout(),
+            self.ephemeral_keys.poll_timeout(),
             #[cfg(feature = "values")]
             self.purger.poll_timeout(),
-            self.retiring.roll_call.round_at,
+            self.retirement.version_check.round_at,
         ])
     }
 
@@ -509,14 +513,14 @@ impl<P: Peer> Protocol<P> for KvState<P> {
                 let comparison_part = intent.part();
                 let len_before = packet.len();
                 self.write_comparison(cx, to, intent, packet);
-                self.note_sent(&to.addr, comparison_part, packet.len() - len_before);
+                self.record_sent(&to.addr, comparison_part, packet.len() - len_before);
             }
             Intent::Fetch(fetch) => _ = packet.section(tag::KV_FETCH, |section| fetch.write(section)),
             Intent::Parts => self.write_parts(cx, packet),
             Intent::Inquiry(intent) => self.write_inquiry(&intent, packet),
             Intent::Delta(delta) => self.write_delta(cx, to, delta, packet),
             #[cfg(feature = "reports")]
-            Intent::RequestAck(member) => self.write_question(cx, member, packet),
+            Intent::RequestAck(member) => self.write_ack_request(cx, member, packet),
             Intent::RequestReceipt(writer) => {
                 let request = Receipt::Question(writer);
                 _ = packet.section(tag::KV_RECEIPT, |section| request.write(section));

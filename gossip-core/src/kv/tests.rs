@@ -64,11 +64,11 @@ fn delta(node: &mut Node<u64>, first: u64, last: u64) -> Vec<u8> {
     })
 }
 
-fn hear(node: &mut Node<u64>, bytes: &[u8]) {
-    hear_of(node, NodeId::from_name("a"), bytes);
+fn deliver(node: &mut Node<u64>, bytes: &[u8]) {
+    deliver_from(node, NodeId::from_name("a"), bytes);
 }
 
-fn hear_of(node: &mut Node<u64>, sender: NodeId, bytes: &[u8]) {
+fn deliver_from(node: &mut Node<u64>, sender: NodeId, bytes: &[u8]) {
     let key = ClusterKey::new("");
     let packet = Packet::decode::<u64>(&key, bytes).unwrap();
     let mut kv = node.kv_mut(Instant::ZERO);
@@ -78,7 +78,7 @@ fn hear_of(node: &mut Node<u64>, sender: NodeId, bytes: &[u8]) {
     }
 }
 
-fn holes(of: &mut Node<u64>, writer: &mut Node<u64>, last: u64) -> Vec<u64> {
+fn unseen_counters(of: &mut Node<u64>, writer: &mut Node<u64>, last: u64) -> Vec<u64> {
     let kv = writer.kv_mut(Instant::ZERO);
     let writer = kv.state.writer_identity(*kv.cx.me);
     let context = &of.kv_mut(Instant::ZERO).state.context;
@@ -86,7 +86,7 @@ fn holes(of: &mut Node<u64>, writer: &mut Node<u64>, last: u64) -> Vec<u64> {
 }
 
 #[test]
-fn first_writes_of_a_new_member_may_come_before_the_news_of_it() {
+fn writes_from_an_unknown_member_are_accepted() {
     let (mut a, mut b) = (node("a"), node("b"));
     add(&mut a, b"set", b"x");
     let message = delta(&mut a, 1, 1);
@@ -94,48 +94,48 @@ fn first_writes_of_a_new_member_may_come_before_the_news_of_it() {
     let mut cx = kv.cx;
     let id = MessageId { origin: a.identity().id, generation: 1, sequence: 1 };
     kv.state.handle_message(&mut cx, id, &message);
-    assert_eq!(holes(&mut b, &mut a, 1), [0_u64; 0]);
+    assert_eq!(unseen_counters(&mut b, &mut a, 1), [0_u64; 0]);
 }
 
 #[test]
-fn an_entry_named_by_a_write_that_was_seen_still_brings_those_that_were_not() {
+fn overlapping_delta_applies_its_unseen_writes() {
     let (mut a, mut b) = (node("a"), node("b"));
     add(&mut a, b"set", b"x");
     let first = delta(&mut a, 1, 1);
     add(&mut a, b"set", b"y");
     // This response was requested before the first one arrived, so the two overlap.
     let both = delta(&mut a, 1, 2);
-    hear(&mut b, &first);
-    hear(&mut b, &both);
+    deliver(&mut b, &first);
+    deliver(&mut b, &both);
     assert_eq!(elements(&b, b"set"), 2);
 }
 
 #[test]
-fn concurrent_values_too_long_for_one_packet_go_as_entries_of_their_own() {
+fn large_concurrent_values_are_sent_as_separate_entries() {
     let mut nodes: Vec<_> = ["a", "b", "c", "d"].map(node).into();
     for node in &mut nodes {
         node.kv_mut(Instant::ZERO).set(Scope::Shared, b"k", &[7; 700]).unwrap();
     }
     let mut a = nodes.remove(0);
     for node in &mut nodes {
-        let (id, told) = (node.identity().id, delta(node, 1, 1));
-        hear_of(&mut a, id, &told);
+        let (id, encoded) = (node.identity().id, delta(node, 1, 1));
+        deliver_from(&mut a, id, &encoded);
     }
     let mut last = node("e");
     let writers: Vec<_> = a.kv_mut(Instant::ZERO).state.context.writers_after(None).map(|(writer, _)| writer).collect();
     assert_eq!(writers.len(), 4);
     for writer in writers {
-        let told = packet(&mut a, |state, _, packet| {
+        let encoded = packet(&mut a, |state, _, packet| {
             assert_eq!(state.write_range(Instant::ZERO, (writer, 1, 1), false, packet, &|_, _| None), Some(1));
         });
-        assert!(told.len() < 1200, "{}", told.len());
-        hear(&mut last, &told);
+        assert!(encoded.len() < 1200, "{}", encoded.len());
+        deliver(&mut last, &encoded);
     }
     assert_eq!(last.kv().fingerprint(), a.kv().fingerprint());
 }
 
 #[test]
-fn what_is_refused_and_all_that_it_shows_stays_unseen_and_comes_again_when_there_is_room() {
+fn writes_of_rejected_keys_stay_unseen() {
     let mut config = Config::lan();
     config.kv.max_entries = 16;
     let (mut a, mut b) = (node("a"), start("b", 1, config));
@@ -150,19 +150,19 @@ fn what_is_refused_and_all_that_it_shows_stays_unseen_and_comes_again_when_there
     a.kv_mut(now).set(Scope::Shared, b"first", b"x").unwrap();
     let all = delta(&mut a, 1, 5);
     // The store has capacity for only one more key, and the set arrives first.
-    hear(&mut b, &all);
-    assert_eq!((elements(&b, b"set"), holes(&mut b, &mut a, 5)), (2, [5].to_vec()));
+    deliver(&mut b, &all);
+    assert_eq!((elements(&b, b"set"), unseen_counters(&mut b, &mut a, 5)), (2, [5].to_vec()));
     assert_eq!(b.stats().kv_dropped, 1);
     let mut b = start("b", 1, b.config().clone());
     for number in 0..16_u8 {
         b.kv_mut(now).set(Scope::Shared, &[b'b', number], b"v").unwrap();
     }
-    hear(&mut b, &all);
-    assert_eq!((b.kv().len(), holes(&mut b, &mut a, 5)), (16, [2, 4, 5].to_vec()));
+    deliver(&mut b, &all);
+    assert_eq!((b.kv().len(), unseen_counters(&mut b, &mut a, 5)), (16, [2, 4, 5].to_vec()));
 }
 
 #[test]
-fn after_an_entry_that_cannot_be_read_only_what_others_show_counts_as_seen() {
+fn only_stored_writes_are_marked_seen_after_a_malformed_entry() {
     let (mut a, mut b) = (node("a"), node("b"));
     let bytes = packet(&mut a, |_, me, packet| {
         let entry = |counter, state| Entry { writer: me, counter, own: false, expires: None, key: b"k", state };
@@ -178,13 +178,13 @@ fn after_an_entry_that_cannot_be_read_only_what_others_show_counts_as_seen() {
         });
         assert!(written.is_ok());
     });
-    hear(&mut b, &bytes);
-    assert_eq!(holes(&mut b, &mut a, 9), [2, 3, 4, 6, 7, 8, 9]);
+    deliver(&mut b, &bytes);
+    assert_eq!(unseen_counters(&mut b, &mut a, 9), [2, 3, 4, 6, 7, 8, 9]);
     assert_eq!((b.kv().len(), b.stats().kv_malformed), (1, 1));
 }
 
 /// Delivers the causal context of `from` to `to`.
-fn tell_context(from: &mut Node<u64>, to: &mut Node<u64>) {
+fn deliver_context(from: &mut Node<u64>, to: &mut Node<u64>) {
     let (mut buf, mut ids) = (alloc::vec![0; 4096], Vec::new());
     let mut kv = from.kv_mut(Instant::ZERO);
     let sender = *kv.cx.me;
@@ -201,22 +201,22 @@ fn tell_context(from: &mut Node<u64>, to: &mut Node<u64>) {
 }
 
 #[test]
-fn what_was_seen_is_taken_over_from_who_holds_the_same_deletions_included() {
+fn context_is_adopted_only_if_entries_and_tombstones_match() {
     let (mut a, mut b) = (node("a"), node("b"));
     let now = Instant::ZERO;
     a.kv_mut(now).set(Scope::Shared, b"k", b"1").unwrap();
     a.kv_mut(now).set(Scope::Shared, b"k", b"2").unwrap();
     let last = delta(&mut a, 2, 2);
-    hear(&mut b, &last);
-    assert_eq!(holes(&mut b, &mut a, 2), [1]);
-    tell_context(&mut a, &mut b);
-    assert_eq!(holes(&mut b, &mut a, 2), [0_u64; 0]);
+    deliver(&mut b, &last);
+    assert_eq!(unseen_counters(&mut b, &mut a, 2), [1]);
+    deliver_context(&mut a, &mut b);
+    assert_eq!(unseen_counters(&mut b, &mut a, 2), [0_u64; 0]);
     // `b` has not received the deletion. Another member may still hold the value, so `b` must not mark these writes
     // as seen.
     a.kv_mut(now).set(Scope::Shared, b"other", b"1").unwrap();
     a.kv_mut(now).delete(Scope::Shared, b"other").unwrap();
-    tell_context(&mut a, &mut b);
-    assert_eq!(holes(&mut b, &mut a, 4), [3, 4]);
+    deliver_context(&mut a, &mut b);
+    assert_eq!(unseen_counters(&mut b, &mut a, 4), [3, 4]);
 }
 
 fn message(node: &mut Node<u64>) -> Vec<u8> {
@@ -227,28 +227,28 @@ fn message(node: &mut Node<u64>) -> Vec<u8> {
 }
 
 #[test]
-fn of_a_large_set_a_message_tells_what_was_added() {
+fn large_set_is_broadcast_incrementally() {
     let (mut a, mut b) = (node("a"), node("b"));
     add_numbers(&mut a, 0..1000);
     let whole = message(&mut a);
-    hear(&mut b, &whole);
+    deliver(&mut b, &whole);
     add_numbers(&mut a, 1000..1001);
     add_numbers(&mut a, 1001..1002);
     let change = message(&mut a);
     assert!(whole.len() > 10_000 && change.len() < 250, "{} and {}", whole.len(), change.len());
-    hear(&mut b, &change);
+    deliver(&mut b, &change);
     assert_eq!((elements(&b, b"set"), b.kv().fingerprint()), (1002, a.kv().fingerprint()));
 }
 
 #[test]
-fn who_missed_what_a_change_is_based_on_leaves_it_unseen() {
+fn incremental_change_without_its_base_stays_unseen() {
     let (mut a, mut b) = (node("a"), node("b"));
     add_numbers(&mut a, 0..100);
     _ = message(&mut a);
     a.kv_mut(Instant::ZERO).set(Scope::Shared, b"other", b"v").unwrap();
     add_numbers(&mut a, 100..101);
     let change = message(&mut a);
-    hear(&mut b, &change);
+    deliver(&mut b, &change);
     let kv = b.kv_mut(Instant::ZERO);
     let writer = kv.state.context.writers_after(None).next().map(|(writer, runs)| (writer, runs.to_vec()));
     assert_eq!(writer.unwrap().1, [(101, 101)], "the other key was seen, the set was not");
@@ -256,7 +256,7 @@ fn who_missed_what_a_change_is_based_on_leaves_it_unseen() {
 }
 
 #[test]
-fn a_write_for_which_no_version_is_left_changes_nothing() {
+fn write_fails_cleanly_when_versions_are_exhausted() {
     let mut node = start("a", u64::MAX, Config::lan());
     let mut kv = node.kv_mut(Instant::ZERO);
     let me = kv.state.writer_identity(*kv.cx.me);
@@ -267,7 +267,7 @@ fn a_write_for_which_no_version_is_left_changes_nothing() {
 }
 
 #[test]
-fn a_key_set_again_is_as_if_it_were_set_in_any_other_way() {
+fn fast_path_of_set_matches_the_slow_path() {
     let (mut one, mut other) = (node("a"), node("a"));
     for value in [&b"1"[..], b"2", b"longer", b""] {
         let mut kv = one.kv_mut(Instant::ZERO);
@@ -285,7 +285,7 @@ fn a_key_set_again_is_as_if_it_were_set_in_any_other_way() {
 }
 
 #[test]
-fn a_write_under_a_new_generation_is_told_by_the_members_at_once() {
+fn raised_generation_appears_in_the_member_list_immediately() {
     let (mut last_life, mut node) = (start("a", 9, Config::lan()), node("a"));
     let me = node.identity().id;
     last_life.kv_mut(Instant::ZERO).set(Scope::Own(me), b"k", b"1").unwrap();
@@ -296,7 +296,7 @@ fn a_write_under_a_new_generation_is_told_by_the_members_at_once() {
 }
 
 #[test]
-fn a_checked_update_writes_nothing_and_says_what_the_write_would() {
+fn check_update_predicts_the_result_without_writing() {
     let mut node = node("a");
     let max = node.config().kv.max_value;
     let mut kv = node.kv_mut(Instant::ZERO);
@@ -315,23 +315,23 @@ fn a_checked_update_writes_nothing_and_says_what_the_write_would() {
 }
 
 #[test]
-fn a_key_that_differs_under_equal_heads_is_fetched_once_requests_bring_nothing() {
+fn key_with_equal_heads_is_downloaded_after_fruitless_requests() {
     let mut node = node("a");
     let mut kv = node.kv_mut(Instant::ZERO);
     let version = kv.set(Scope::Shared, b"k", b"v").unwrap();
     let (writer, counter) = (version.writer(), version.counter);
     let part = Part { expires: None, writer, counter, total: 900, sum: 1, number: 0, bytes: &[] };
     let from = Source { addr: &2, sender: writer, row: None, max_answer: Some(0), lane: Lane::Datagram };
-    for (idle, is_fetched) in [(0, false), (MAX_DOUBLINGS, true)] {
-        kv.state.pull.idle = idle;
+    for (fruitless_requests, is_fetched) in [(0, false), (MAX_DOUBLINGS, true)] {
+        kv.state.pull.fruitless_requests = fruitless_requests;
         kv.state.handle_part(&mut kv.cx, &from, part);
         kv.state.request_more_parts(&mut kv.cx, |_, _| false);
-        assert_eq!(kv.state.fetching.poll_timeout().is_some(), is_fetched);
+        assert_eq!(kv.state.downloads.poll_timeout().is_some(), is_fetched);
     }
 }
 
 #[test]
-fn parts_of_a_write_that_was_replaced_are_not_awaited() {
+fn download_of_a_superseded_write_is_cancelled() {
     let mut node = node("a");
     let mut kv = node.kv_mut(Instant::ZERO);
     let writer = Identity::new(NodeId::from_name("b"), 1);
@@ -339,15 +339,15 @@ fn parts_of_a_write_that_was_replaced_are_not_awaited() {
     let from = Source { addr: &2, sender: writer, row: None, max_answer: Some(0), lane: Lane::Datagram };
     kv.state.handle_part(&mut kv.cx, &from, part);
     kv.state.request_more_parts(&mut kv.cx, |_, _| true);
-    assert_eq!(kv.state.fetching.poll_timeout(), None, "a message with it is arriving");
+    assert_eq!(kv.state.downloads.poll_timeout(), None, "a message with it is arriving");
     kv.state.request_more_parts(&mut kv.cx, |_, _| false);
-    assert!(kv.state.fetching.poll_timeout().is_some());
+    assert!(kv.state.downloads.poll_timeout().is_some());
     kv.state.handle_part(&mut kv.cx, &from, Part { total: 0, ..part });
-    assert_eq!(kv.state.fetching.poll_timeout(), None);
+    assert_eq!(kv.state.downloads.poll_timeout(), None);
 }
 
 #[test]
-fn announced_keys_of_a_member_that_crashed_hold_up_no_others() {
+fn crashed_member_does_not_block_other_downloads() {
     let mut node = node("a");
     let mut asked = Vec::new();
     for second in 0..=5 {
@@ -376,7 +376,7 @@ fn announced_keys_of_a_member_that_crashed_hold_up_no_others() {
 }
 
 #[test]
-fn a_stalled_fetch_begins_again_if_its_key_has_become_shorter() {
+fn stalled_download_restarts_if_its_key_shrinks() {
     let mut node = node("a");
     let writer = Identity::new(NodeId::from_name("b"), 1);
     let from = Source { addr: &2, sender: writer, row: None, max_answer: Some(0), lane: Lane::Datagram };
@@ -395,14 +395,14 @@ fn a_stalled_fetch_begins_again_if_its_key_has_become_shorter() {
 }
 
 #[test]
-fn a_request_that_was_a_guess_does_not_hold_up_one_for_writes_that_are_known_to_be_missing() {
+fn speculative_request_does_not_block_a_request_for_missing_writes() {
     let writer = Identity::new(NodeId::from_name("b"), 1);
     let from = Source { addr: &3, sender: writer, row: None, max_answer: None, lane: Lane::Datagram };
     for (is_guess, asked) in [(true, &[2, 3][..]), (false, &[2])] {
         let mut node = node("a");
         let mut kv = node.kv_mut(Instant::from_micros(10_000_000));
         // Unanswered requests have increased the timeout.
-        kv.state.pull.unheard = 2;
+        kv.state.pull.unanswered_requests = 2;
         if is_guess {
             kv.state.leave();
             kv.state.on_fingerprint_mismatch(&mut kv.cx, &2);
@@ -418,7 +418,7 @@ fn a_request_that_was_a_guess_does_not_hold_up_one_for_writes_that_are_known_to_
 }
 
 #[test]
-fn a_page_replaces_the_queued_answer_to_the_same_page_of_the_same_member() {
+fn repeated_page_replaces_its_queued_response() {
     let (mut a, mut b) = (node("a"), node("b"));
     add(&mut a, b"set", b"x");
     let mut kv = a.kv_mut(Instant::ZERO);

@@ -17,14 +17,14 @@ use gossip_crdt::{Dot, Stamp, Value as _};
 
 use super::data::content::{Blob, Content, MIN_ZERO_COPY_LEN};
 use super::data::context::max_writers_for_local_write;
-use super::data::item::{Held, Item, counted_size};
+use super::data::item::{Item, StoredItem, counted_size};
 use super::data::join::Visibility;
 use super::data::key::Key;
-use super::data::lifetime::{THIS_RUN, ends_with_run, is_hidden, is_shown};
+use super::data::lifetime::{THIS_RUN, ends_with_run, is_expired_entry, is_readable};
 use super::data::size::Size;
-use super::forget::room::Claim;
+use super::gc::capacity::WriteOrigin;
 #[cfg(feature = "values")]
-use super::forget::witnesses::may_be_running;
+use super::gc::confirmers::may_be_running;
 #[cfg(feature = "broadcast")]
 use super::sending::pending::PreviousState;
 use super::version::{Salts, generation_of, writer_of};
@@ -75,7 +75,7 @@ pub struct KvMut<'a, P: Peer> {
     pub(super) cx: Cx<'a, P>,
     /// Whether the current write retires writers or purges counters. Such writes free space, so they are exempt from
     /// the limits on the number of writers and on value size.
-    pub(super) is_upkeep: bool,
+    pub(super) is_maintenance: bool,
 }
 
 /// A function that appends this node's signature to a value. It returns the value unchanged if the key needs none.
@@ -96,7 +96,7 @@ struct PreparedWrite {
     salts: Salts,
     /// Whether the key has expired and the write only drops the local copy of the old content, instead of deleting it
     /// on all members.
-    drops_hidden_key: bool,
+    drops_expired_entry: bool,
     /// The writer's counter before this write.
     previous_counter: u64,
     version: Version,
@@ -110,14 +110,14 @@ struct PreparedWrite {
 impl<'a, P: Peer> KvMut<'a, P> {
     /// Creates the handle and runs any background maintenance that is due.
     pub(crate) fn new(state: &'a mut KvState<P>, membership: &'a mut Membership<P>, cx: Cx<'a, P>) -> Self {
-        let mut kv = Self { state, membership, cx, is_upkeep: false };
+        let mut kv = Self { state, membership, cx, is_maintenance: false };
         // Expire keys here too, because a short-lived node may write before its first timer fires.
         kv.state.expire(&mut kv.cx);
-        if kv.state.retention.is_due(kv.state.store.remains(), kv.cx.now) {
-            kv.purge_hidden_keys();
+        if kv.state.retention.is_due(kv.state.store.dead_entries(), kv.cx.now) {
+            kv.purge_expired_entries();
         }
-        if kv.state.run_keys.is_due(kv.cx.now) {
-            kv.tend_run_keys();
+        if kv.state.ephemeral_keys.is_due(kv.cx.now) {
+            kv.maintain_ephemeral_keys();
         }
         #[cfg(feature = "values")]
         if kv.state.purger.is_due(kv.cx.now) {
@@ -208,7 +208,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let previous_counter = state.last_counter(writer);
         let version = Version::new(writer, previous_counter.checked_add(1)?);
         let place = state.store.plain_place(&key, &version.dot(), self.cx.config.kv.max_entries)?;
-        if !state.context.has_room_for_writer(max_writers_for_local_write(self.cx.config), writer) {
+        if !state.context.has_writer_capacity(max_writers_for_local_write(self.cx.config), writer) {
             return None;
         }
 
@@ -238,7 +238,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
     /// # Errors
     /// See [`KvError`].
     pub fn delete_with(&mut self, scope: Scope, key: &[u8], options: &WriteOptions) -> Result<Version, KvError> {
-        let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(Held::is_visible);
+        let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(StoredItem::is_visible);
         let is_abandoned = is_visible
             && matches!(scope, Scope::Own(owner) if owner != self.cx.me.id && self.has_left_or_is_unknown(owner));
         // Any member may delete a key whose owner has departed, so such a key is validated like a shared one.
@@ -370,11 +370,11 @@ impl<'a, P: Peer> KvMut<'a, P> {
             growth.bytes += 2 * name.len() + value.len() + MAX_WRITE_OVERHEAD;
             unknown_keys += usize::from(!self.state.store.contains(&key));
         }
-        self.state.claim_growth(&self.cx, Claim::Local, growth, unknown_keys)?;
+        self.state.ensure_capacity_for_growth(&self.cx, WriteOrigin::Local, growth, unknown_keys)?;
 
         let mut last_version = None;
         for (key, value) in writes {
-            let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(Held::is_visible);
+            let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(StoredItem::is_visible);
             match value {
                 Some(value) => last_version = Some(self.set(scope, key, value)?),
                 None if is_visible => last_version = Some(self.delete(scope, key)?),
@@ -474,11 +474,11 @@ impl<'a, P: Peer> KvMut<'a, P> {
         *self.cx.me = prepared.local_identity;
         self.membership.settle(&mut self.cx, None);
         self.state.salts = prepared.salts;
-        if prepared.drops_hidden_key {
+        if prepared.drops_expired_entry {
             self.state.drop_and_doubt(&self.cx, &key);
         }
 
-        let visibility = Visibility { before: prepared.was_visible, after: is_shown(&item, self.cx.now) };
+        let visibility = Visibility { before: prepared.was_visible, after: is_readable(&item, self.cx.now) };
         self.state.emit_key_event(&mut self.cx, &key, version, visibility);
         #[cfg(feature = "broadcast")]
         if let Some(previous_item) = prepared.previous_large_item {
@@ -486,15 +486,15 @@ impl<'a, P: Peer> KvMut<'a, P> {
         }
 
         if ends_with_run(&item, self.cx.now) {
-            self.state.note_run_writer(version.writer());
+            self.state.record_ephemeral_writer(version.writer());
         }
         // A maintenance write preserves the remaining TTL, which may still be based on the wall clock.
-        if !self.is_upkeep {
-            self.state.expiring_by_date.remove(&key);
+        if !self.is_maintenance {
+            self.state.wall_clock_expiries.remove(&key);
         }
         self.state.store_item(&self.cx, &key, item);
         self.state.on_local_write(&mut self.cx, previous_counter, version);
-        self.state.trim_remains(&self.cx, 0);
+        self.state.trim_dead_entries(&self.cx, 0);
         Ok(version)
     }
 
@@ -513,18 +513,18 @@ impl<'a, P: Peer> KvMut<'a, P> {
             return Err(KvError::NotOwnKey);
         }
         let mut item = self.state.store.open(key).unwrap_or_default();
-        let was_hidden = is_hidden(&item, self.cx.now);
+        let was_expired = is_expired_entry(&item, self.cx.now);
         let nothing = Item::default();
-        Self::check_precondition(if was_hidden { &nothing } else { &item }, options)?;
+        Self::check_precondition(if was_expired { &nothing } else { &item }, options)?;
         self.state.prune(&mut item);
 
-        let was_visible = item.is_visible() && !was_hidden;
+        let was_visible = item.is_visible() && !was_expired;
         #[cfg(feature = "broadcast")]
         let previous_large_item = PreviousState::new(&item, self.cx.now);
 
-        let drops_hidden_key = was_hidden && self.may_have_missed_renewal(key, &item);
+        let drops_expired_entry = was_expired && self.may_have_missed_renewal(key, &item);
         let mut salts = self.state.salts;
-        if drops_hidden_key {
+        if drops_expired_entry {
             salts = self.salts_after_drop(&item);
             item = Item::default();
         }
@@ -541,15 +541,15 @@ impl<'a, P: Peer> KvMut<'a, P> {
             .change_item(&mut item, writer, previous_counter, |content, pen| change(content, pen, stamp, &sign))
             .ok_or(KvError::Exhausted)?;
         item.expires = options.expires.map(|ttl| self.cx.now + ttl);
-        self.check_room_for_writer(writer, was_visible && !item.is_visible())?;
+        self.check_writer_capacity(writer, was_visible && !item.is_visible())?;
         self.check_item_limits(&item)?;
-        self.state.claim_room(&self.cx, Claim::Local, key, &item)?;
+        self.state.ensure_capacity(&self.cx, WriteOrigin::Local, key, &item)?;
 
         Ok(PreparedWrite {
             item,
             local_identity,
             salts,
-            drops_hidden_key,
+            drops_expired_entry,
             previous_counter,
             version: Version::new(writer, last_counter),
             was_visible,
@@ -568,14 +568,14 @@ impl<'a, P: Peer> KvMut<'a, P> {
         change: impl FnOnce(&mut Content, &mut Pen<'_>),
     ) -> Option<u64> {
         #[cfg(feature = "values")]
-        let was_hidden = is_hidden(item, self.cx.now);
+        let was_expired = is_expired_entry(item, self.cx.now);
         let first_value = |content: &Content| content.siblings()?.values().next().map(|(dot, ..)| *dot);
         let expiring_value = item.expires.and(item.content().as_register()).and_then(|_| first_value(item.content()));
 
         let ((), last_counter) = item.write(writer, previous_counter, |content, pen| {
             pen.allow_forgetting();
             #[cfg(feature = "values")]
-            if was_hidden {
+            if was_expired {
                 content.delete_expired(pen, &|other| !may_be_running(&self.cx, *other));
             }
             change(content, pen);
@@ -585,7 +585,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
                 content.register().renew(pen);
             }
             #[cfg(feature = "values")]
-            self.purge_unwitnessed(content);
+            self.purge_unconfirmed(content);
         })?;
         Some(last_counter)
     }
@@ -594,14 +594,15 @@ impl<'a, P: Peer> KvMut<'a, P> {
     ///
     /// Deletions and ledgers (see `retire`) eventually free writer slots. A deletion, or a write while a ledger is
     /// pending, may therefore use half of the extra slots that other members reserve beyond the limit.
-    fn check_room_for_writer(&self, writer: Identity, is_deletion: bool) -> Result<(), KvError> {
+    fn check_writer_capacity(&self, writer: Identity, is_deletion: bool) -> Result<(), KvError> {
         let max = max_writers_for_local_write(self.cx.config);
-        let expects_room = is_deletion;
+        let frees_slots = is_deletion;
         #[cfg(feature = "values")]
-        let expects_room = expects_room || self.state.context.writers() >= max && self.state.expects_places();
-        let reserve = if expects_room { self.cx.config.membership.max_members / 2 } else { 0 };
-        let has_room = self.is_upkeep || self.state.context.has_room_for_writer(max.saturating_add(reserve), writer);
-        if has_room { Ok(()) } else { Err(KvError::TooManyWriters { max }) }
+        let frees_slots = frees_slots || self.state.context.writers() >= max && self.state.expects_free_slots();
+        let reserve = if frees_slots { self.cx.config.membership.max_members / 2 } else { 0 };
+        let has_capacity =
+            self.is_maintenance || self.state.context.has_writer_capacity(max.saturating_add(reserve), writer);
+        if has_capacity { Ok(()) } else { Err(KvError::TooManyWriters { max }) }
     }
 
     /// Returns the identity under which this node must write the key, which is usually its current identity.
@@ -631,7 +632,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         };
         #[cfg(feature = "values")]
         let len = if len > max_value { len.saturating_sub(self.state.reserve_bytes(&self.cx, item)) } else { len };
-        if len > max_value && item.is_visible() && !self.is_upkeep {
+        if len > max_value && item.is_visible() && !self.is_maintenance {
             return Err(KvError::TooLarge { max: max_value });
         }
         Ok(())

@@ -252,8 +252,8 @@ impl<P: Peer> Node<P> {
                 }
                 self.kv.handle(cx, source, section);
             }
-            KvHandler::Joining => self.kv.hear_joining(cx, source),
-            KvHandler::Doubting => self.kv.hear_doubting(),
+            KvHandler::Joining => self.kv.handle_joining(cx, source),
+            KvHandler::Doubting => self.kv.handle_doubting(),
             KvHandler::Inquiry => self.kv.handle_inquiry(cx, source, section.body()),
             KvHandler::Progress => self.monitor.handle(cx, &self.kv, source, section.body()),
             KvHandler::Average => {

@@ -69,7 +69,7 @@ impl<P: Peer> Node<P> {
     #[doc(hidden)]
     pub fn lacks_memory_for_keys(&self) -> bool {
         let longest = self.shared.budget.value.min(self.shared.config.kv.max_value);
-        self.has_refused_keys() && !self.kv.has_room_for_remote(&self.shared.budget, longest)
+        self.has_refused_keys() && !self.kv.has_capacity_for_remote(&self.shared.budget, longest)
     }
 
     /// Returns the bytes used by live keys and their share of the memory budget, or `None` if there is no budget.

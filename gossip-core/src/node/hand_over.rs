@@ -9,7 +9,7 @@ use super::Node;
 use crate::broadcast::MessageHandOver;
 use crate::handoff_targets::{HandoffTargets, TargetSet};
 #[cfg(feature = "kv")]
-use crate::kv::WriteHandOver;
+use crate::kv::WriteHandoff;
 use crate::peer::Peer;
 use crate::protocol::Source;
 use crate::time::Instant;
@@ -42,7 +42,7 @@ pub(super) struct HandOver<P: Peer> {
     pub(super) handle_response: HandleResponse<P>,
     targets: HandoffTargets,
     #[cfg(feature = "kv")]
-    writes: WriteHandOver,
+    writes: WriteHandoff,
     #[cfg(feature = "broadcast")]
     messages: MessageHandOver,
     /// When the next round of requests is due. `None` once the hand-over has ended.
@@ -64,7 +64,7 @@ impl<P: Peer> HandOver<P> {
             handle_response: Node::handle_hand_over_response,
             targets: HandoffTargets::default(),
             #[cfg(feature = "kv")]
-            writes: WriteHandOver::default(),
+            writes: WriteHandoff::default(),
             #[cfg(feature = "broadcast")]
             messages: MessageHandOver::default(),
             round_at: None,

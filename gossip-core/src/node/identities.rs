@@ -42,7 +42,7 @@ impl<P: Peer> Node<P> {
     #[cfg(feature = "kv")]
     pub(super) fn repair_own_keys(&mut self, now: Instant) {
         let own = Scope::Own(self.shared.me.id);
-        while let Some((key, value, options)) = self.kv.take_lost(now, self.shared.me.id) {
+        while let Some((key, value, options)) = self.kv.next_key_to_rewrite(now, self.shared.me.id) {
             // This fails if the node is leaving, in which case its keys no longer need repair.
             _ = self.kv_mut(now).set_with(own, &key, &value, &options);
         }

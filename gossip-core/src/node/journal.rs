@@ -163,7 +163,7 @@ impl<P: Peer> Recovery<'_, P> {
         }
         if !self.has_position {
             // Older journals contain individual writes, and merging those requires the complete causal context.
-            self.node.kv.note_ahead(&self.node.shared.cx(self.now), &mut self.replay);
+            self.node.kv.mark_ahead_seen(&self.node.shared.cx(self.now), &mut self.replay);
         }
         Ok(())
     }
@@ -174,7 +174,7 @@ impl<P: Peer> Recovery<'_, P> {
         let Some(magic) = reader.array() else { return Ok(None) };
         let Layout { has_position, has_hints } = Layout::read(&magic)?;
         self.has_position = has_position;
-        let position = if has_position { Position::read(reader) } else { Some(Position { number: 1, running_ms: 0 }) };
+        let position = if has_position { Position::read(reader) } else { Some(Position { number: 1, uptime_ms: 0 }) };
         Ok(position.and_then(|position| {
             (self.replay, self.members) = (Replay::after(position), reader.members(has_hints)?);
             self.node.kv.replay_runs(&mut self.node.shared.cx(self.now), reader)
@@ -212,7 +212,7 @@ impl<P: Peer> Recovery<'_, P> {
 
         let position = Position::read(&mut reader)?;
         let members = if reader.array()? == [0] { None } else { Some(reader.members(has_hints)?) };
-        self.replay.note_date(position, Reader::new(reader.rest()));
+        self.replay.read_wall_clock(position, Reader::new(reader.rest()));
         if !self.replay.advance(position) {
             return Some(false);
         }

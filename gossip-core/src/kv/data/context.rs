@@ -133,12 +133,12 @@ impl Context {
     }
 
     /// Whether `writer` is already active, or can be added without exceeding `max_writers`.
-    pub(crate) fn has_room_for_writer(&self, max_writers: usize, writer: Identity) -> bool {
+    pub(crate) fn has_writer_capacity(&self, max_writers: usize, writer: Identity) -> bool {
         self.dots.writers() < max_writers || !self.runs(writer).is_empty()
     }
 
     /// Whether the writer's counters from `first` to `last` can be added without exceeding a limit.
-    pub(crate) fn has_room(&self, max_writers: usize, writer: Identity, first: u64, last: u64) -> bool {
+    pub(crate) fn has_capacity(&self, max_writers: usize, writer: Identity, first: u64, last: u64) -> bool {
         let runs = self.runs(writer);
         if runs.is_empty() {
             return self.dots.writers() < max_writers;
@@ -163,7 +163,7 @@ impl Context {
         first: u64,
         last: u64,
     ) -> bool {
-        if first == 0 || first > last || !self.has_room(max_writers, writer, first, last) {
+        if first == 0 || first > last || !self.has_capacity(max_writers, writer, first, last) {
             return false;
         }
         let may_be_retired = !self.records.all.is_empty() && self.runs(writer).is_empty();
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_context_is_the_set_of_all_that_was_added() {
+    fn context_matches_a_set_model() {
         let key = ClusterKey::new("");
         for seed in 0..50 {
             let mut rng = Rng::new([seed; 32]);
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_the_difference_of_the_sets() {
+    fn missing_returns_the_set_difference() {
         let key = ClusterKey::new("");
         for seed in 0..200 {
             let mut rng = Rng::new([seed; 32]);
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn holes_and_writers_are_bounded() {
+    fn gaps_and_writers_are_bounded() {
         let (key, mut context) = (ClusterKey::new(""), Context::default());
         let added = (1..2000).filter(|counter| context.add(&key, 1, WRITER, counter * 2, counter * 2)).count();
         assert_eq!(added, MAX_RUNS);
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_writer_of_whom_only_scattered_writes_were_seen_can_be_learned_from_the_first_on() {
+    fn first_range_can_grow_at_the_range_limit() {
         let (key, mut context) = (ClusterKey::new(""), Context::default());
         for run in 1..=MAX_RUNS as u64 {
             assert!(context.add(&key, 1, WRITER, 1000 * run, 1000 * run));

@@ -1,6 +1,6 @@
 //! The *item* of a key, which is a replica's complete state of that key. See [`crate::kv`] for dots and heads.
 //!
-//! The store keeps each item as a [`Held`], which is compact in the common case of a single plain value.
+//! The store keeps each item as a [`StoredItem`], which is compact in the common case of a single plain value.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -64,7 +64,7 @@ pub(crate) fn counted_size(item: &Item, max_value: usize) -> usize {
 /// - `Successor` is a `Plain` value that also records the writes of other writers that it has superseded.
 /// - `Rich` is any other item.
 #[derive(Debug)]
-pub(crate) enum Held {
+pub(crate) enum StoredItem {
     Plain { writer: Arc<Identity>, counter: u64, stamp: Stamp, value: Value },
     Successor(Box<Successor>),
     Rich(Box<Item>),
@@ -72,18 +72,18 @@ pub(crate) enum Held {
 
 #[derive(Debug)]
 pub(crate) struct Successor {
-    plain: Held,
+    plain: StoredItem,
     past: Box<[Dot<Identity>]>,
 }
 
 /// Returns the dot, timestamp and value of an item that consists of a single plain value without a TTL.
-pub(super) fn lasting_value(item: &Item) -> Option<(Dot<Identity>, Stamp, &Blob)> {
+pub(super) fn permanent_value(item: &Item) -> Option<(Dot<Identity>, Stamp, &Blob)> {
     let mut values = item.content().as_register().filter(|_| item.expires.is_none())?.values();
     let (dot, stamp, value) = values.next()?;
     (values.next().is_none() && item.heads() == [*dot]).then_some((*dot, stamp, value))
 }
 
-/// The bytes of a [`Held::Plain`] item.
+/// The bytes of a [`StoredItem::Plain`] item.
 #[derive(Debug)]
 pub(crate) enum Value {
     /// A short value. Each reader gets a copy, which avoids the memory overhead of reference counts.
@@ -106,7 +106,7 @@ impl Value {
     /// Replaces the value, reusing the allocation if possible.
     pub(crate) fn set(&mut self, value: &[u8]) {
         match self {
-            Self::Short(held) if held.len() == value.len() => held.copy_from_slice(value),
+            Self::Short(stored) if stored.len() == value.len() => stored.copy_from_slice(value),
             _ => *self = value.into(),
         }
     }
@@ -136,10 +136,10 @@ impl Deref for Value {
     }
 }
 
-impl Held {
+impl StoredItem {
     /// Converts an item to its stored form. `intern_writer` returns the shared copy of a writer's identity.
     pub(crate) fn new(item: Item, intern_writer: impl FnOnce(Identity) -> Arc<Identity>) -> Self {
-        let Some((dot, stamp, value)) = lasting_value(&item) else { return Self::Rich(Box::new(item)) };
+        let Some((dot, stamp, value)) = permanent_value(&item) else { return Self::Rich(Box::new(item)) };
         let plain =
             Self::Plain { writer: intern_writer(dot.writer), counter: dot.counter, stamp, value: Value::new(value) };
         let past: Box<[_]> = item.past().collect();
@@ -199,7 +199,7 @@ impl Held {
             Self::Successor(successor) => return successor.plain.bytes(own),
             Self::Rich(item) => winner(item.content().siblings()?, own)?.1.clone(),
         };
-        let len = own::seen(own, &blob).len();
+        let len = own::payload(own, &blob).len();
         Some(Bytes::from(blob).slice(..len))
     }
 
@@ -207,10 +207,12 @@ impl Held {
     /// `own` is true, the key has an owner and any trailing signature is stripped from the value.
     pub(crate) fn value(&self, own: bool) -> Option<(Dot<Identity>, &[u8])> {
         match self {
-            Self::Plain { writer, counter, value, .. } => Some((Dot::new(**writer, *counter), own::seen(own, value))),
+            Self::Plain { writer, counter, value, .. } => {
+                Some((Dot::new(**writer, *counter), own::payload(own, value)))
+            }
             Self::Successor(successor) => successor.plain.value(own),
             Self::Rich(item) => {
-                winner(item.content().siblings()?, own).map(|(dot, value)| (*dot, own::seen(own, value)))
+                winner(item.content().siblings()?, own).map(|(dot, value)| (*dot, own::payload(own, value)))
             }
         }
     }

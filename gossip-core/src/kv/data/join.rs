@@ -16,13 +16,13 @@ use gossip_crdt::{Codec as _, Context, Dot, Stamp};
 use super::context::max_writers;
 use super::item::{Item, ledger_bytes};
 use super::key::Key;
-use super::lifetime::{is_hidden, is_shown, start_age};
+use super::lifetime::{is_expired_entry, is_readable, start_age};
 use crate::config::{Config, Safeguard};
 use crate::event::Event;
 use crate::identity::Identity;
-use crate::kv::forget::room::Claim;
-use crate::kv::own::run::keep_last_run;
-use crate::kv::repair::futile::Limit;
+use crate::kv::gc::capacity::WriteOrigin;
+use crate::kv::own::ephemeral::keep_last_run;
+use crate::kv::repair::backoff::ExceededLimit;
 use crate::kv::retire::max_ledger_bytes;
 use crate::kv::{KvEvent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::peer::Peer;
@@ -47,7 +47,7 @@ pub(in crate::kv) enum JoinOutcome {
     /// The item was not stored, because its owner's signature could not be verified, or earlier writes are missing.
     Rejected,
     /// The item was not stored, because it exceeds a limit.
-    Exceeds(Limit),
+    Exceeds(ExceededLimit),
 }
 
 impl JoinOutcome {
@@ -84,22 +84,22 @@ impl<P: Peer> KvState<P> {
             while let Some(changed) = self.next_early_change(key) {
                 self.check_and_merge(cx, key, &changed);
             }
-            self.trim_remains(cx, 0);
+            self.trim_dead_entries(cx, 0);
         }
         outcome
     }
 
     fn check_and_merge(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
-        if !self.is_by_owner(cx, key, incoming) {
+        if !self.verify_owner(cx, key, incoming) {
             return JoinOutcome::Rejected;
         }
 
-        let outcome = self.refusal(cx, incoming).unwrap_or_else(|| self.merge(cx, key, incoming, Origin::Member));
+        let outcome = self.rejection(cx, incoming).unwrap_or_else(|| self.merge(cx, key, incoming, Origin::Member));
         if matches!(outcome, JoinOutcome::Exceeds(_)) {
             cx.stats.kv_dropped += 1;
             for head in incoming.heads() {
                 if !self.context.contains(head) {
-                    self.note_refusal(cx.now, *head);
+                    self.record_rejection(cx.now, *head);
                 }
             }
         }
@@ -141,11 +141,11 @@ impl<P: Peer> KvState<P> {
         // Expired content must not be merged into a key that has been written again. If the new write is a renewal, it
         // carries that content itself.
         let mut expired = Item::default();
-        if is_outrun(&before, incoming, cx.now) {
+        if is_superseded_by(&before, incoming, cx.now) {
             self.drop_and_doubt(cx, key);
             expired = core::mem::take(&mut before);
-        } else if is_outrun(incoming, &before, cx.now) || self.is_of_ended_run(cx, key, incoming) {
-            self.pass_over(cx, incoming);
+        } else if is_superseded_by(incoming, &before, cx.now) || self.is_of_ended_run(cx, key, incoming) {
+            self.mark_discarded(cx, incoming);
             return JoinOutcome::Unchanged;
         }
         // If this node has deleted a signed key that it owns, writes from its earlier runs must not resurrect the key.
@@ -161,10 +161,10 @@ impl<P: Peer> KvState<P> {
             keep_last_run(&mut after, [&before, incoming]);
         }
         if is_too_large(&after, cx.config) && after.size() > before.size() {
-            return JoinOutcome::Exceeds(Limit::Size);
+            return JoinOutcome::Exceeds(ExceededLimit::Size);
         }
-        if origin == Origin::Member && self.claim_room(cx, Claim::Remote, key, &after).is_err() {
-            return JoinOutcome::Exceeds(Limit::Entries);
+        if origin == Origin::Member && self.ensure_capacity(cx, WriteOrigin::Remote, key, &after).is_err() {
+            return JoinOutcome::Exceeds(ExceededLimit::Entries);
         }
 
         if after.heads().is_empty() {
@@ -192,8 +192,8 @@ impl<P: Peer> KvState<P> {
         // The context prevents a deleted key from being resurrected. Simulations can disable this safeguard to
         // demonstrate its effect.
         let should_use_context = !local.is_nothing() || cx.config.has_safeguard(Safeguard::Covering);
-        let judged = if should_use_context { self.judged(local, incoming) } else { Context::new() };
-        item.join(&judged, incoming);
+        let known_context = if should_use_context { self.known_context(local, incoming) } else { Context::new() };
+        item.join(&known_context, incoming);
         self.prune(&mut item);
 
         // Content that survived a delete keeps its TTL, even if it arrives without a new head.
@@ -202,7 +202,7 @@ impl<P: Peer> KvState<P> {
         }
         // Items with the same heads have the same TTL. If only the incoming one has expired, the local clock may have
         // been paused.
-        if is_hidden(incoming, cx.now) && item.heads() == incoming.heads() {
+        if is_expired_entry(incoming, cx.now) && item.heads() == incoming.heads() {
             item.expires = Some(item.expires.map_or(cx.now, |at| at.min(cx.now)));
         }
         start_age(&mut item, cx.now);
@@ -211,25 +211,25 @@ impl<P: Peer> KvState<P> {
 
     /// Returns the causal context for joining `incoming`: those of its writes that this node already knows about.
     /// The join treats them as superseded unless `local` still holds them.
-    pub(in crate::kv) fn judged(&self, local: &Item, incoming: &Item) -> Context<Identity> {
-        let dots = incoming.dots().into_iter().filter(|dot| local.covers(dot) || self.is_sure(dot));
+    pub(in crate::kv) fn known_context(&self, local: &Item, incoming: &Item) -> Context<Identity> {
+        let dots = incoming.dots().into_iter().filter(|dot| local.covers(dot) || self.is_resolved(dot));
         #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
-        let mut judged: Context<Identity> = dots.collect();
+        let mut known_context: Context<Identity> = dots.collect();
         // A writer's latest counter total includes its earlier totals, and may merely have expired on this node. The
         // total is only obsolete if a deletion has removed its start record, which marks where the writer began
         // counting.
         #[cfg(feature = "values")]
         incoming.content().each_total(&mut |total, start| {
             let Some(start) = start.filter(|_| !local.covers(total)) else { return };
-            if !self.is_sure(start) || self.store.holds(start) {
-                judged.remove(total);
-            } else if !judged.contains(total) && !local.covers(start) {
+            if !self.is_resolved(start) || self.store.holds(start) {
+                known_context.remove(total);
+            } else if !known_context.contains(total) && !local.covers(start) {
                 // The record of that deletion has expired. Keep the start record, or an older deletion record would be
                 // applied to this total.
-                judged.remove(start);
+                known_context.remove(start);
             }
         });
-        judged
+        known_context
     }
 
     /// Marks the writes of `item` that `newer` covers as seen, and resolves any doubts about those that `newer` has
@@ -238,14 +238,14 @@ impl<P: Peer> KvState<P> {
         let mut covered = item.dots();
         covered.retain(|dot| newer.covers(dot));
         covered.iter().for_each(|dot| self.mark_seen(cx, dot));
-        self.end_doubts(&covered, newer);
+        self.resolve_superseded(&covered, newer);
     }
 
     /// Resolves the doubts about those of `dots` that `newer` no longer references.
-    fn end_doubts(&mut self, dots: &[Dot<Identity>], newer: &Item) {
+    fn resolve_superseded(&mut self, dots: &[Dot<Identity>], newer: &Item) {
         if dots.iter().any(|dot| self.doubts.contains(dot)) {
-            let shown: Context<Identity> = newer.dots().into_iter().collect();
-            dots.iter().filter(|dot| !shown.contains(dot)).for_each(|dot| self.doubts.remove(dot));
+            let referenced: Context<Identity> = newer.dots().into_iter().collect();
+            dots.iter().filter(|dot| !referenced.contains(dot)).for_each(|dot| self.doubts.remove(dot));
         }
     }
 
@@ -258,11 +258,11 @@ impl<P: Peer> KvState<P> {
         }
 
         if after.expires != before.expires {
-            self.expiring_by_date.remove(key);
+            self.wall_clock_expiries.remove(key);
         }
         #[cfg(feature = "values")]
         self.compare_totals(cx, before, &after);
-        self.watch_run(cx, key, before, &after);
+        self.track_ephemeral_change(cx, key, before, &after);
         self.emit_join_event(cx, key, before, &after);
         self.store_item(cx, key, after);
         JoinOutcome::Changed
@@ -288,7 +288,7 @@ impl<P: Peer> KvState<P> {
 
     /// Emits the event for a join that turned `before` into `after`, unless heads and content are both unchanged.
     fn emit_join_event(&self, cx: &mut Cx<'_, P>, key: &Key, before: &Item, after: &Item) {
-        let visibility = Visibility { before: is_shown(before, cx.now), after: is_shown(after, cx.now) };
+        let visibility = Visibility { before: is_readable(before, cx.now), after: is_readable(after, cx.now) };
         if visibility.before == visibility.after
             && before.heads() == after.heads()
             && before.content() == after.content()
@@ -306,20 +306,20 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn store_item(&mut self, cx: &Cx<'_, P>, key: &Key, mut item: Item) {
         start_age(&mut item, cx.now);
         if !self.doubts.is_empty() {
-            self.end_doubts(&self.store.dots(key), &item);
+            self.resolve_superseded(&self.store.dots(key), &item);
         }
         if key.is_record() {
-            self.note_record(cx, key, &item);
+            self.apply_record(cx, key, &item);
         }
         #[cfg(feature = "values")]
         {
-            self.watch_totals(cx, key, &item);
-            self.purger.watch(cx, key, &item);
+            self.track_totals(cx, key, &item);
+            self.purger.track(cx, key, &item);
         }
 
-        let check_at = Self::first_check(cx, &item);
+        let check_at = Self::first_gc_check(cx, &item);
         if check_at.is_some() {
-            self.expiring_by_date.remove(key);
+            self.wall_clock_expiries.remove(key);
         }
         self.store.put(key, item, check_at);
     }
@@ -366,16 +366,16 @@ impl<P: Peer> KvState<P> {
     ///
     /// Such an item must not be stored. If the key is later deleted and its tombstone is garbage-collected, only the
     /// context prevents those writes from being resurrected.
-    fn refusal(&self, cx: &mut Cx<'_, P>, item: &Item) -> Option<JoinOutcome> {
+    fn rejection(&self, cx: &mut Cx<'_, P>, item: &Item) -> Option<JoinOutcome> {
         let max_writers = max_writers(cx.config, cx.budget);
-        if item.dots().iter().any(|dot| !self.context.has_room_for_writer(max_writers, dot.writer)) {
-            return Some(JoinOutcome::Exceeds(Limit::Writers));
+        if item.dots().iter().any(|dot| !self.context.has_writer_capacity(max_writers, dot.writer)) {
+            return Some(JoinOutcome::Exceeds(ExceededLimit::Writers));
         }
 
         // The context limits the number of counter ranges per writer. An item that would exceed the limit is counted as
         // postponed, because it will fit when it is resent after the missing writes have filled the gaps.
         let fits_context = item.dots().iter().all(|dot| {
-            self.context.contains(dot) || self.context.has_room(max_writers, dot.writer, dot.counter, dot.counter)
+            self.context.contains(dot) || self.context.has_capacity(max_writers, dot.writer, dot.counter, dot.counter)
         });
         if !fits_context {
             cx.stats.kv_postponed += 1;
@@ -385,8 +385,10 @@ impl<P: Peer> KvState<P> {
 }
 
 /// Whether `expired` is an expired entry and `other` is an unexpired state with writes that `expired` does not cover.
-fn is_outrun(expired: &Item, other: &Item, now: Instant) -> bool {
-    is_hidden(expired, now) && !is_hidden(other, now) && !other.heads().iter().all(|head| expired.covers(head))
+fn is_superseded_by(expired: &Item, other: &Item, now: Instant) -> bool {
+    is_expired_entry(expired, now)
+        && !is_expired_entry(other, now)
+        && !other.heads().iter().all(|head| expired.covers(head))
 }
 
 /// Whether a merged item exceeds this node's size limit.

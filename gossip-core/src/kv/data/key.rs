@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_keep_their_space_and_name() {
+    fn scope_and_name_round_trip() {
         let owner = Scope::Own(NodeId::from_name("a"));
         for (scope, name) in [(Scope::Shared, &b""[..]), (Scope::Shared, b"\x01key"), (owner, b""), (owner, b"key")] {
             let key = Key::new(scope, name);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_holds_what_begins_with_its_prefix() {
+    fn range_contains_the_keys_with_its_prefix() {
         let range = Key::range(Scope::Shared, b"a\xff");
         let holds = |name: &[u8]| {
             let key = Key::new(Scope::Shared, name);

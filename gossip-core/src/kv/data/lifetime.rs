@@ -28,7 +28,7 @@ pub(in crate::kv) fn ends_with_run(item: &Item, now: Instant) -> bool {
 
 /// Whether the item is a typed key, such as a counter or set, that has expired. Expired plain values are removed
 /// instead of being retained.
-pub(in crate::kv) fn is_hidden(item: &Item, now: Instant) -> bool {
+pub(in crate::kv) fn is_expired_entry(item: &Item, now: Instant) -> bool {
     cfg!(feature = "values")
         && item.expires.is_some_and(|at| at <= now)
         && item.content().as_register().is_none()
@@ -36,8 +36,8 @@ pub(in crate::kv) fn is_hidden(item: &Item, now: Instant) -> bool {
 }
 
 /// Whether the item has a value that readers can see, meaning that it is neither deleted nor expired.
-pub(in crate::kv) fn is_shown(item: &Item, now: Instant) -> bool {
-    item.is_visible() && !is_hidden(item, now)
+pub(in crate::kv) fn is_readable(item: &Item, now: Instant) -> bool {
+    item.is_visible() && !is_expired_entry(item, now)
 }
 
 /// Starts tracking the age of a deleted item, unless it is already tracked. Clears the age if the item has a value

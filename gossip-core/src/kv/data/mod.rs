@@ -3,12 +3,12 @@
 
 pub(super) mod content;
 pub(super) mod context;
+pub(super) mod dead_entries;
+pub(super) mod dot_index;
 pub(super) mod item;
 pub(super) mod join;
 pub(super) mod key;
 pub(super) mod lifetime;
-pub(super) mod remains;
-pub(super) mod shown;
 pub(super) mod size;
 pub(super) mod stable;
 pub(super) mod store;

@@ -3,7 +3,7 @@
 
 use gossip_crdt::{Codec as _, Dot};
 
-use super::item::{Item, lasting_value};
+use super::item::{Item, permanent_value};
 use super::key::Key;
 use crate::budget::KEY_SLOT_BYTES;
 use crate::identity::Identity;
@@ -11,7 +11,7 @@ use crate::identity::Identity;
 /// The memory overhead of each write in a set, map or counter, in addition to its encoded size.
 const DOT_BYTES: usize = 192;
 /// The number of past writers per key that are not charged separately, because members prune them at different times.
-const FREE_FORMER_WRITERS: usize = 2;
+const FREE_PAST_WRITERS: usize = 2;
 
 /// The space used by keys that have content. `bytes` is 0 unless memory accounting is enabled.
 #[derive(Clone, Copy, Debug, Default)]
@@ -22,13 +22,13 @@ pub(crate) struct Size {
 
 /// Returns the approximate memory used by a key that has content.
 pub(super) fn memory_of(key: &Key, item: &Item) -> usize {
-    let content = match lasting_value(item) {
+    let content = match permanent_value(item) {
         Some((.., value)) if key.is_record() => 2 * (size_of::<Item>() + DOT_BYTES + value.len()),
         Some((.., value)) => key.as_ref().len() + value.len(),
         // Keys with a TTL are also stored in a second B-tree, whose nodes may be half empty.
         None => 2 * (key.as_ref().len() + size_of::<Item>()) + item.content().size() + counted_writes(item) * DOT_BYTES,
     };
-    KEY_SLOT_BYTES + content + item.past().count().saturating_sub(FREE_FORMER_WRITERS) * size_of::<Dot<Identity>>()
+    KEY_SLOT_BYTES + content + item.past().count().saturating_sub(FREE_PAST_WRITERS) * size_of::<Dot<Identity>>()
 }
 
 /// Returns the number of writes that an item references. A counter total and its start record count as one write.

@@ -20,13 +20,13 @@ use crate::wire::kv::ContextPage;
 /// Minimum interval between scans of all members' progress.
 const PERIOD: Duration = Duration::from_secs(1);
 /// The number of recent fingerprints to retain.
-const MAX_FORMER: usize = 64;
+const MAX_HISTORY: usize = 64;
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Stability {
-    /// The number of the current state. `former` holds the fingerprints and numbers of the most recent states.
+    /// The number of the current state. `history` holds the fingerprints and numbers of the most recent states.
     number: u64,
-    former: VecDeque<(u64, u64)>,
+    history: VecDeque<(u64, u64)>,
     /// The number of the latest state that each member is known to have reached.
     seen: BTreeMap<Identity, u64>,
     /// The next candidate for stability, which some members have not reached yet: its state number and its version
@@ -41,7 +41,7 @@ pub(in crate::kv) struct Stability {
     /// The members that had still not reached `next` after `membership.forget_after`. Members that join later are
     /// ignored, or continuous churn would block stability forever.
     awaited: Option<BTreeMap<Identity, u64>>,
-    tended: Instant,
+    checked_at: Instant,
     /// The last time at which a member was down, had left or had just joined. `has_absence` is true if that was the
     /// case at the latest check.
     absence_at: Instant,
@@ -61,39 +61,39 @@ impl Stability {
     }
 
     /// Whether all members have reached the current state, or one that was captured after `time`.
-    pub(in crate::kv) fn has_heard_all_since(&self, time: Instant) -> bool {
+    pub(in crate::kv) fn have_all_synced_since(&self, time: Instant) -> bool {
         self.reached_began > time || self.reached == self.number
     }
 
-    /// Like [`Self::has_heard_all_since`], but also waits for members that have left or that joined after `time`.
-    pub(in crate::kv) fn has_heard_everyone_since(&self, time: Instant) -> bool {
-        !self.has_absence && self.has_heard_all_since(time.max(self.absence_at))
+    /// Like [`Self::have_all_synced_since`], but also waits for members that have left or that joined after `time`.
+    pub(in crate::kv) fn have_all_synced_including_absent(&self, time: Instant) -> bool {
+        !self.has_absence && self.have_all_synced_since(time.max(self.absence_at))
     }
 
     /// Records the numbers of known and live members.
     ///
     /// Absent members did not confirm the earlier states. If expired entries are waiting to be purged when the absence
     /// ends, a new state is started so that the returning members must confirm it too.
-    fn record_members(&mut self, now: Instant, known: usize, live: usize, has_hidden_keys: bool) {
-        let were_keys_waiting = self.has_absence && has_hidden_keys;
+    fn record_members(&mut self, now: Instant, known: usize, live: usize, has_expired_entries: bool) {
+        let were_keys_waiting = self.has_absence && has_expired_entries;
         self.has_absence = known > live || live > self.live_members.max(1);
         self.live_members = live;
         if self.has_absence {
             self.absence_at = now;
-        } else if let Some((_, number)) = self.former.back_mut().filter(|_| were_keys_waiting) {
+        } else if let Some((_, number)) = self.history.back_mut().filter(|_| were_keys_waiting) {
             self.number += 1;
             *number = self.number;
         }
     }
 
     /// Whether this node's replica recently had the fingerprint `summary`.
-    pub(in crate::kv) fn has_had(&self, summary: u64) -> bool {
-        self.former.iter().any(|(former, _)| *former == summary)
+    pub(in crate::kv) fn had_fingerprint(&self, summary: u64) -> bool {
+        self.history.iter().any(|(history, _)| *history == summary)
     }
 
     /// Records that a member has reached the candidate state if its context page includes all writes of that state.
     /// Under continuous writes, its fingerprint may never match.
-    pub(in crate::kv) fn has_page(&mut self, member: Identity, page: &ContextPage<'_>) {
+    pub(in crate::kv) fn record_context_page(&mut self, member: Identity, page: &ContextPage<'_>) {
         let Some((number, awaited)) = &self.next else { return };
         let mut listed = page.writers.iter();
         let is_covered = |(writer, through): (&Identity, &u64)| {
@@ -106,7 +106,7 @@ impl Stability {
     }
 
     /// Records that a member has seen every write that this node has seen.
-    pub(in crate::kv) fn has_all(&mut self, member: Identity) {
+    pub(in crate::kv) fn record_in_sync(&mut self, member: Identity) {
         // If the current state is already stable, there is no progress to track.
         if self.number > self.reached {
             self.seen.insert(member, self.number);
@@ -114,24 +114,24 @@ impl Stability {
     }
 
     /// Records a member's progress if the fingerprint that it reports matches one of this node's recent states.
-    pub(in crate::kv) fn has(&mut self, member: Identity, summary: u64) {
+    pub(in crate::kv) fn record_peer_fingerprint(&mut self, member: Identity, summary: u64) {
         if self.number == self.reached {
             return;
         }
-        if let Some((_, number)) = self.former.iter().rev().find(|(former, _)| *former == summary) {
+        if let Some((_, number)) = self.history.iter().rev().find(|(history, _)| *history == summary) {
             let seen = self.seen.entry(member).or_default();
             *seen = (*seen).max(*number);
         }
     }
 
     /// Starts a new state if the fingerprint has changed.
-    fn note(&mut self, summary: u64) {
-        if self.former.back().map_or(0, |(last, _)| *last) != summary {
+    fn advance(&mut self, summary: u64) {
+        if self.history.back().map_or(0, |(last, _)| *last) != summary {
             self.number += 1;
-            if self.former.len() == MAX_FORMER {
-                self.former.pop_front();
+            if self.history.len() == MAX_HISTORY {
+                self.history.pop_front();
             }
-            self.former.push_back((summary, self.number));
+            self.history.push_back((summary, self.number));
         }
     }
 }
@@ -140,7 +140,7 @@ impl<P: Peer> KvState<P> {
     /// Records the current fingerprint, so that the fingerprints of other members can be matched against it.
     pub(in crate::kv) fn record_fingerprint(&mut self) {
         let summary = self.fingerprint();
-        self.stability.note(summary);
+        self.stability.advance(summary);
     }
 
     /// Advances the stable state if all members have reached the candidate. Members that have left or were removed from
@@ -150,13 +150,13 @@ impl<P: Peer> KvState<P> {
         let me = cx.me.id;
         let stability = &mut self.stability;
         if cfg!(feature = "values") {
-            let has_hidden_keys = self.store.remains().hidden() > 0;
-            stability.record_members(cx.now, cx.table.len(), cx.table.live().len(), has_hidden_keys);
+            let has_expired_entries = self.store.dead_entries().expired() > 0;
+            stability.record_members(cx.now, cx.table.len(), cx.table.live().len(), has_expired_entries);
         }
-        if cx.now < stability.tended + PERIOD {
+        if cx.now < stability.checked_at + PERIOD {
             return;
         }
-        stability.tended = cx.now;
+        stability.checked_at = cx.now;
         if stability.next.is_none() && stability.number > stability.reached {
             let through = self.context.writers_after(None);
             let through = through.map(|(writer, _)| (writer, self.context.through(writer)));

@@ -9,10 +9,10 @@ use gossip_collections::{BTreeSet, SmallVec};
 use gossip_crdt::{Dot, Stamp};
 use gossip_reconcile::{HashKey, Index, KeyRange, Slot};
 
-use super::item::{Held, Item};
+use super::dead_entries::{DeadEntries, DeadEntry};
+use super::dot_index::{DotIndex, Location, WRITER_BYTES};
+use super::item::{Item, StoredItem};
 use super::key::Key;
-use super::remains::{Remains, Remnant};
-use super::shown::{EntryPlace, Shown, WRITER_BYTES};
 use super::size::{Size, memory_of};
 use crate::budget::KEY_SLOT_BYTES;
 use crate::identity::Identity;
@@ -36,13 +36,13 @@ pub(crate) struct Store {
     /// The keys that have content.
     index: Index<Key>,
     /// The items of the keys in `index`, indexed by slot.
-    items: Vec<Option<Held>>,
-    remains: Remains,
+    items: Vec<Option<StoredItem>>,
+    dead_entries: DeadEntries,
     /// Maps each write that a key references to that key. No data is retained for other writes.
-    shown: Shown,
-    /// The number of writes referenced by keys in `index`. `hidden_writes` is the same count for expired entries.
+    dot_index: DotIndex,
+    /// The number of writes referenced by keys in `index`. `expired_writes` is the same count for expired entries.
     indexed_writes: usize,
-    hidden_writes: usize,
+    expired_writes: usize,
     expiring: BTreeSet<(Instant, Key)>,
     /// The sum of the hashes of all writes referenced by keys in `index`. `deleted_sum` is the same sum for
     /// tombstones.
@@ -73,10 +73,10 @@ impl Store {
             hashes: hashes.clone(),
             index: Index::with_cells(HashKey::new(hashes.index()), cells),
             items: Vec::new(),
-            remains: Remains::default(),
-            shown: Shown::default(),
+            dead_entries: DeadEntries::default(),
+            dot_index: DotIndex::default(),
             indexed_writes: 0,
-            hidden_writes: 0,
+            expired_writes: 0,
             expiring: BTreeSet::new(),
             fingerprint: 0,
             deleted_sum: 0,
@@ -97,7 +97,7 @@ impl Store {
 
     /// Returns the space used by keys that have content, including the overhead of their writers.
     pub(crate) fn size(&self) -> Size {
-        let writers = self.shown.writers().min(self.indexed_writes);
+        let writers = self.dot_index.writers().min(self.indexed_writes);
         Size { keys: self.index.len(), bytes: self.content_bytes.map_or(0, |bytes| bytes + writers * WRITER_BYTES) }
     }
 
@@ -110,33 +110,34 @@ impl Store {
     /// slots of removed keys, which stay allocated.
     pub(crate) fn memory(&self) -> usize {
         let free_slots = self.items.len() - self.index.len();
-        let rest = self.remains.bytes() + free_slots * KEY_SLOT_BYTES + self.shown.writers() * WRITER_BYTES;
+        let rest = self.dead_entries.bytes() + free_slots * KEY_SLOT_BYTES + self.dot_index.writers() * WRITER_BYTES;
         self.content_bytes.map_or(0, |bytes| bytes + rest)
     }
 
     /// Estimates how much [`Self::size`] would grow if `item` were stored under `key`.
     pub(crate) fn growth(&self, key: &Key, item: &Item) -> Size {
-        let held = self.get(key);
-        let bytes_before = held.map_or(0, |held| self.bytes_held(key, held));
+        let stored = self.get(key);
+        let bytes_before = stored.map_or(0, |stored| self.stored_bytes(key, stored));
         let bytes = self.content_bytes.map_or(0, |_| memory_of(key, item).saturating_sub(bytes_before));
-        Size { keys: usize::from(held.is_none()), bytes }
+        Size { keys: usize::from(stored.is_none()), bytes }
     }
 
-    fn bytes_held(&self, key: &Key, held: &Held) -> usize {
-        self.content_bytes.map_or(0, |_| memory_of(key, &held.view()))
+    fn stored_bytes(&self, key: &Key, stored: &StoredItem) -> usize {
+        self.content_bytes.map_or(0, |_| memory_of(key, &stored.view()))
     }
 
-    pub(crate) fn remains(&self) -> &Remains {
-        &self.remains
+    pub(crate) fn dead_entries(&self) -> &DeadEntries {
+        &self.dead_entries
     }
 
     /// Reschedules the earliest tombstone check to `until`.
     pub(crate) fn postpone_check(&mut self, until: Instant) {
-        self.remains.postpone(until);
+        self.dead_entries.postpone(until);
     }
 
-    pub(crate) fn is_hidden(&self, key: &Key) -> bool {
-        self.remains.hidden() > 0 && self.remains.get(key).is_some_and(|remnant| remnant.is_hidden)
+    pub(crate) fn is_expired_entry(&self, key: &Key) -> bool {
+        self.dead_entries.expired() > 0
+            && self.dead_entries.get(key).is_some_and(|dead_entry| dead_entry.is_expired_entry)
     }
 
     pub(crate) fn index(&self) -> &Index<Key> {
@@ -144,30 +145,30 @@ impl Store {
     }
 
     /// Returns a key's stored item, unless it is a tombstone or an expired entry.
-    pub(crate) fn get(&self, key: &Key) -> Option<&Held> {
+    pub(crate) fn get(&self, key: &Key) -> Option<&StoredItem> {
         self.at(self.index.slot(key.as_ref())?)
     }
 
-    pub(crate) fn at(&self, slot: Slot) -> Option<&Held> {
+    pub(crate) fn at(&self, slot: Slot) -> Option<&StoredItem> {
         self.items.get(slot.index())?.as_ref()
     }
 
     /// Whether the store has any state for the key, including a tombstone or an expired entry.
     pub(crate) fn contains(&self, key: &Key) -> bool {
-        self.index.slot(key.as_ref()).is_some() || self.remains.get(key).is_some()
+        self.index.slot(key.as_ref()).is_some() || self.dead_entries.get(key).is_some()
     }
 
     /// Returns a key's item, which may be a tombstone or an expired entry.
     pub(crate) fn view(&self, key: &Key) -> Option<Cow<'_, Item>> {
         match self.get(key) {
-            Some(held) => Some(held.view()),
-            None => self.remains.get(key).map(Remnant::open).map(Cow::Owned),
+            Some(stored) => Some(stored.view()),
+            None => self.dead_entries.get(key).map(DeadEntry::open).map(Cow::Owned),
         }
     }
 
     /// Like [`Self::view`], but returns `None` for an expired key.
-    pub(crate) fn view_unless_hidden(&self, key: &Key) -> Option<Cow<'_, Item>> {
-        if self.is_hidden(key) { None } else { self.view(key) }
+    pub(crate) fn view_unless_expired(&self, key: &Key) -> Option<Cow<'_, Item>> {
+        if self.is_expired_entry(key) { None } else { self.view(key) }
     }
 
     /// Like [`Self::view`], but returns an owned copy.
@@ -177,50 +178,50 @@ impl Store {
 
     /// Returns the writes that a key references, even if it is deleted or expired.
     pub(crate) fn dots(&self, key: &Key) -> SmallVec<[Dot<Identity>; 2]> {
-        self.get(key).map_or_else(|| self.open(key).unwrap_or_default().dots(), Held::dots)
+        self.get(key).map_or_else(|| self.open(key).unwrap_or_default().dots(), StoredItem::dots)
     }
 
     /// Whether any key, including a deleted or expired one, references this write.
     pub(crate) fn holds(&self, dot: &Dot<Identity>) -> bool {
-        self.shown.get(dot).is_some()
+        self.dot_index.get(dot).is_some()
     }
 
     /// Whether [`Self::holds`] is true for all of the writer's writes from `first` to `last`.
     pub(crate) fn holds_all(&self, writer: Identity, first: u64, last: u64) -> bool {
-        self.shown.range(writer, first, last).count() as u64 > last - first
+        self.dot_index.range(writer, first, last).count() as u64 > last - first
     }
 
     /// Returns the counter and status of the writer's first referenced write whose counter is at least `first`.
-    pub(crate) fn next_shown(&self, writer: Identity, first: u64) -> Option<(u64, Fate)> {
-        let (counter, place) = self.shown.range(writer, first, u64::MAX).next()?;
-        let EntryPlace::Deleted(number) = place else { return Some((counter, Fate::Held)) };
-        Some((counter, if self.remains.at(number)?.is_hidden { Fate::Dropped } else { Fate::Gone }))
+    pub(crate) fn next_referenced(&self, writer: Identity, first: u64) -> Option<(u64, Fate)> {
+        let (counter, place) = self.dot_index.range(writer, first, u64::MAX).next()?;
+        let Location::Deleted(number) = place else { return Some((counter, Fate::Held)) };
+        Some((counter, if self.dead_entries.at(number)?.is_expired_entry { Fate::Dropped } else { Fate::Gone }))
     }
 
     /// Returns the number of writes that keys reference, excluding tombstones.
-    pub(crate) fn shown_writes(&self) -> usize {
-        self.indexed_writes + self.hidden_writes
+    pub(crate) fn referenced_writes(&self) -> usize {
+        self.indexed_writes + self.expired_writes
     }
 
     /// Returns the key that references this write, along with its item.
     pub(crate) fn find(&self, version: &Version) -> Option<(&Key, Cow<'_, Item>)> {
-        self.show(self.shown.get(&version.dot())?)
+        self.resolve(self.dot_index.get(&version.dot())?)
     }
 
     /// Whether any key, including a deleted or expired one, references a write by `writer`.
-    pub(crate) fn shows(&self, writer: Identity) -> bool {
-        self.shown.has(writer)
+    pub(crate) fn references_writer(&self, writer: Identity) -> bool {
+        self.dot_index.has(writer)
     }
 
     /// Returns the number of writers whose writes are still referenced by a key.
-    pub(crate) fn shown_writers(&self) -> usize {
-        self.shown.writers()
+    pub(crate) fn referenced_writers(&self) -> usize {
+        self.dot_index.writers()
     }
 
-    fn show(&self, place: EntryPlace) -> Option<(&Key, Cow<'_, Item>)> {
+    fn resolve(&self, place: Location) -> Option<(&Key, Cow<'_, Item>)> {
         match place {
-            EntryPlace::Live(slot) => Some((self.index.key(slot)?, self.at(slot)?.view())),
-            EntryPlace::Deleted(number) => self.remains.at(number).map(|it| (&it.key, Cow::Owned(it.open()))),
+            Location::Live(slot) => Some((self.index.key(slot)?, self.at(slot)?.view())),
+            Location::Deleted(number) => self.dead_entries.at(number).map(|it| (&it.key, Cow::Owned(it.open()))),
         }
     }
 
@@ -232,17 +233,18 @@ impl Store {
         first: u64,
         last: u64,
     ) -> impl Iterator<Item = (u64, &Key, Cow<'_, Item>)> + use<'_> {
-        let places = self.shown.range(writer, first, last);
-        let shown = places.filter_map(|(counter, place)| self.show(place).map(|(key, item)| (counter, key, item)));
-        shown.filter(move |(counter, _, item)| !item.shows_any(writer, first, *counter))
+        let places = self.dot_index.range(writer, first, last);
+        let dot_index =
+            places.filter_map(|(counter, place)| self.resolve(place).map(|(key, item)| (counter, key, item)));
+        dot_index.filter(move |(counter, _, item)| !item.shows_any(writer, first, *counter))
     }
 
     /// Like [`Self::written`], but returns wire entries without copying, and stops at the first key that is not a
     /// single plain value.
-    pub(crate) fn written_plainly(&self, writer: Identity, first: u64, last: u64) -> impl Iterator<Item = Entry<'_>> {
-        self.shown.range(writer, first, last).map_while(move |(counter, place)| {
-            let EntryPlace::Live(slot) = place else { return None };
-            let Held::Plain { stamp, value, .. } = self.at(slot)? else { return None };
+    pub(crate) fn written_plain(&self, writer: Identity, first: u64, last: u64) -> impl Iterator<Item = Entry<'_>> {
+        self.dot_index.range(writer, first, last).map_while(move |(counter, place)| {
+            let Location::Live(slot) = place else { return None };
+            let StoredItem::Plain { stamp, value, .. } = self.at(slot)? else { return None };
             let key = self.index.key(slot)?;
             let state = State::Value { stamp: stamp.to_u64(), value };
             Some(Entry { writer, counter, own: key.scope() != Scope::Shared, expires: None, key: key.name(), state })
@@ -252,9 +254,9 @@ impl Store {
     /// Replaces a key's item. For a tombstone or an expired entry, `check_at` must be the time of its first garbage
     /// collection check. Otherwise it must be `None`.
     pub(crate) fn put(&mut self, key: &Key, item: Item, check_at: Option<Instant>) {
-        let slot = self.take_out(key);
+        let slot = self.remove_item(key);
         self.revision += 1;
-        self.note_changed(key);
+        self.mark_changed(key);
         let dots = item.dots();
         let place = if let Some(check_at) = check_at {
             if slot.is_some() {
@@ -266,9 +268,9 @@ impl Store {
             if item.is_deletion() {
                 self.deleted_sum = self.deleted_sum.wrapping_add(self.sum(&dots));
             } else {
-                self.hidden_writes += dots.len();
+                self.expired_writes += dots.len();
             }
-            EntryPlace::Deleted(self.remains.insert(key, &item, check_at))
+            Location::Deleted(self.dead_entries.insert(key, &item, check_at))
         } else {
             let version = self.version_of(&dots, item.heads().len());
             let slot = match slot {
@@ -280,18 +282,18 @@ impl Store {
             if let Some(at) = item.expires.filter(|_| item.is_visible()) {
                 self.expiring.insert((at, key.clone()));
             }
-            let held = Held::new(item, |writer| self.shown.name(writer));
-            self.count(key, &held, dots.len(), |sum, part| *sum += part);
-            *self.held_mut(slot) = Some(held);
-            EntryPlace::Live(slot)
+            let stored = StoredItem::new(item, |writer| self.dot_index.name(writer));
+            self.count(key, &stored, dots.len(), |sum, part| *sum += part);
+            *self.item_mut(slot) = Some(stored);
+            Location::Live(slot)
         };
-        dots.iter().for_each(|dot| self.shown.insert(dot, place));
+        dots.iter().for_each(|dot| self.dot_index.insert(dot, place));
     }
 
     /// Updates the store's totals for a key that has content. `apply` either adds or subtracts.
-    fn count(&mut self, key: &Key, held: &Held, writes: usize, apply: fn(&mut usize, usize)) {
-        let bytes = self.bytes_held(key, held);
-        let is_visible = held.is_visible();
+    fn count(&mut self, key: &Key, stored: &StoredItem, writes: usize, apply: fn(&mut usize, usize)) {
+        let bytes = self.stored_bytes(key, stored);
+        let is_visible = stored.is_visible();
         apply(&mut self.live, usize::from(is_visible && !key.is_record()));
         apply(&mut self.deleted_counters, usize::from(!is_visible));
         apply(&mut self.indexed_writes, writes);
@@ -306,7 +308,7 @@ impl Store {
 
     /// Moves a key's expiry earlier by `time`, but not before `now`. Returns false if the key has no value or no TTL.
     pub(crate) fn shorten_lifetime(&mut self, key: &Key, time: Duration, now: Instant) -> bool {
-        let item = self.get(key).map(Held::open).filter(|item| item.is_visible() && item.expires.is_some());
+        let item = self.get(key).map(StoredItem::open).filter(|item| item.is_visible() && item.expires.is_some());
         let Some(mut item) = item else { return false };
         item.expires = item.expires.map(|at| now + at.since(now).saturating_sub(time));
         self.put(key, item, None);
@@ -321,9 +323,9 @@ impl Store {
             return None;
         }
         let Some(slot) = self.index.slot(key.as_ref()) else {
-            return (self.len() < max_entries && self.remains.get(key).is_none()).then_some(PlainPlace::New);
+            return (self.len() < max_entries && self.dead_entries.get(key).is_none()).then_some(PlainPlace::New);
         };
-        let Held::Plain { writer, counter, .. } = self.at(slot)? else { return None };
+        let StoredItem::Plain { writer, counter, .. } = self.at(slot)? else { return None };
         (**writer == write.writer && *counter < write.counter).then_some(PlainPlace::Replaces(slot))
     }
 
@@ -338,32 +340,33 @@ impl Store {
         value: &[u8],
     ) -> Option<Dot<Identity>> {
         self.revision += 1;
-        self.note_changed(&key);
+        self.mark_changed(&key);
         let version = self.version_of(&[write], 1);
         let slot = match place {
             PlainPlace::New => self.index.insert(key, &version),
             PlainPlace::Replaces(slot) => self.index.set_version(slot, &version).then_some(slot),
         }?;
-        self.shown.insert(&write, EntryPlace::Live(slot));
+        self.dot_index.insert(&write, Location::Live(slot));
         self.fingerprint = self.fingerprint.wrapping_add(self.sum(&[write]));
 
-        if let Some(Held::Plain { counter, stamp: held_stamp, value: held_value, .. }) = self.held_mut(slot) {
+        if let Some(StoredItem::Plain { counter, stamp: stored_stamp, value: stored_value, .. }) = self.item_mut(slot) {
             let replaced = Dot::new(write.writer, core::mem::replace(counter, write.counter));
-            *held_stamp = stamp;
-            held_value.set(value);
-            self.shown.remove(&replaced);
+            *stored_stamp = stamp;
+            stored_value.set(value);
+            self.dot_index.remove(&replaced);
             self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&[replaced]));
             Some(replaced)
         } else {
-            let writer = self.shown.name(write.writer);
-            *self.held_mut(slot) = Some(Held::Plain { writer, counter: write.counter, stamp, value: value.into() });
+            let writer = self.dot_index.name(write.writer);
+            *self.item_mut(slot) =
+                Some(StoredItem::Plain { writer, counter: write.counter, stamp, value: value.into() });
             self.live += 1;
             self.indexed_writes += 1;
             None
         }
     }
 
-    fn held_mut(&mut self, slot: Slot) -> &mut Option<Held> {
+    fn item_mut(&mut self, slot: Slot) -> &mut Option<StoredItem> {
         if self.items.len() <= slot.index() {
             self.items.resize_with(slot.index() + 1, || None);
         }
@@ -375,7 +378,7 @@ impl Store {
         self.push_changed = push_changed;
     }
 
-    pub(crate) fn note_changed(&mut self, key: &Key) {
+    pub(crate) fn mark_changed(&mut self, key: &Key) {
         if let Some(changed) = &mut self.changed {
             (self.push_changed)(changed, key);
         }
@@ -389,7 +392,7 @@ impl Store {
     /// Returns the changed keys in ascending order without duplicates, and clears the list.
     pub(crate) fn take_changed(&mut self) -> Vec<Key> {
         let mut keys = self.changed.as_mut().map(core::mem::take).unwrap_or_default();
-        drop_repeated(&mut keys);
+        sort_and_dedup(&mut keys);
         keys
     }
 
@@ -403,57 +406,57 @@ impl Store {
     }
 
     /// Removes a key's item. If the key has a slot in the index, the slot is kept and returned.
-    fn take_out(&mut self, key: &Key) -> Option<Slot> {
+    fn remove_item(&mut self, key: &Key) -> Option<Slot> {
         let slot = self.index.slot(key.as_ref());
         let dots = if let Some(slot) = slot {
-            let held = self.items[slot.index()].take()?;
-            let dots = held.dots();
-            if let Held::Rich(item) = &held {
+            let stored = self.items[slot.index()].take()?;
+            let dots = stored.dots();
+            if let StoredItem::Rich(item) = &stored {
                 if let Some(at) = item.expires {
                     self.expiring.remove(&(at, key.clone()));
                 }
             }
-            self.count(key, &held, dots.len(), |sum, part| *sum -= part);
+            self.count(key, &stored, dots.len(), |sum, part| *sum -= part);
             self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&dots));
             dots
         } else {
-            let item = self.remains.remove(key)?;
+            let item = self.dead_entries.remove(key)?;
             let dots = item.dots();
             if item.is_deletion() {
                 self.deleted_sum = self.deleted_sum.wrapping_sub(self.sum(&dots));
             } else {
-                self.hidden_writes -= dots.len();
+                self.expired_writes -= dots.len();
             }
             dots
         };
-        dots.iter().for_each(|dot| self.shown.remove(dot));
+        dots.iter().for_each(|dot| self.dot_index.remove(dot));
         slot
     }
 
     /// Returns when the next key expires or the next tombstone check is due.
     #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        crate::time::earliest([self.remains.next_check(), self.expiring.first().map(|(at, _)| *at)])
+        crate::time::earliest([self.dead_entries.next_check(), self.expiring.first().map(|(at, _)| *at)])
     }
 
     /// Returns a key whose TTL has elapsed but which has not been processed yet.
-    pub(crate) fn expired(&self, now: Instant) -> Option<Key> {
+    pub(crate) fn next_elapsed(&self, now: Instant) -> Option<Key> {
         self.expiring.first().filter(|(at, _)| *at <= now).map(|(_, key)| key.clone())
     }
 
     /// Returns the keys in `range` that have content, in ascending order.
-    pub(crate) fn range(&self, range: &KeyRange) -> impl Iterator<Item = (&Key, &Held)> + use<'_> {
+    pub(crate) fn range(&self, range: &KeyRange) -> impl Iterator<Item = (&Key, &StoredItem)> + use<'_> {
         self.index.range(range).filter_map(|slot| Some((self.index.key(slot)?, self.at(slot)?)))
     }
 
     /// Returns all keys and their items, including tombstones and expired entries.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, Item)> {
-        let live = self.range(&KeyRange::all()).map(|(key, held)| (key, held.open()));
-        live.chain(self.remains.from(0).map(|(_, remnant)| (&remnant.key, remnant.open())))
+        let live = self.range(&KeyRange::all()).map(|(key, stored)| (key, stored.open()));
+        live.chain(self.dead_entries.from(0).map(|(_, dead_entry)| (&dead_entry.key, dead_entry.open())))
     }
 
     /// Returns the keys after `last` that have content, in ascending order.
-    pub(crate) fn live_after(&self, last: Option<&Key>) -> impl Iterator<Item = (&Key, &Held)> + use<'_> {
+    pub(crate) fn live_after(&self, last: Option<&Key>) -> impl Iterator<Item = (&Key, &StoredItem)> + use<'_> {
         let low = last.map(|key| [key.as_ref(), &[0]].concat()).unwrap_or_default();
         self.range(&KeyRange { low, high: None })
     }
@@ -464,7 +467,7 @@ impl Store {
 
     /// Returns the number of keys, including tombstones and expired entries.
     pub(crate) fn len(&self) -> usize {
-        self.index.len() + self.remains.len()
+        self.index.len() + self.dead_entries.len()
     }
 
     pub(crate) fn deleted_counters(&self) -> usize {
@@ -509,13 +512,13 @@ impl Store {
 /// Appends a key to the list of changed keys. A large list is deduplicated before it is reallocated.
 fn push_changed(changed: &mut Vec<Key>, key: &Key) {
     if changed.len() == changed.capacity() && changed.len() >= 1024 {
-        drop_repeated(changed);
+        sort_and_dedup(changed);
         changed.reserve(changed.len());
     }
     changed.push(key.clone());
 }
 
-fn drop_repeated(keys: &mut Vec<Key>) {
+fn sort_and_dedup(keys: &mut Vec<Key>) {
     keys.sort_unstable();
     keys.dedup();
 }

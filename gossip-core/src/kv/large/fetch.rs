@@ -13,7 +13,7 @@ use super::parts::{PART, encode};
 use crate::identity::{Identity, NodeId};
 use crate::kv::data::join::JoinOutcome;
 use crate::kv::persist::read_item;
-use crate::kv::repair::futile::Rejections;
+use crate::kv::repair::backoff::Rejections;
 use crate::kv::repair::pull::{packet_timeout, reordering_window};
 use crate::kv::retire::max_ledger_bytes;
 use crate::kv::{Intent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
@@ -46,7 +46,7 @@ const LEDGER_SHARE: usize = 4;
 
 /// The active and queued downloads.
 #[derive(Debug)]
-pub(in crate::kv) struct Fetching<P> {
+pub(in crate::kv) struct Downloads<P> {
     waiting: VecDeque<AnnouncedKey<P>>,
     open: Vec<Download<P>>,
     rejections: Rejections,
@@ -120,7 +120,7 @@ impl<P> Download<P> {
     }
 }
 
-impl<P> Default for Fetching<P> {
+impl<P> Default for Downloads<P> {
     fn default() -> Self {
         Self {
             waiting: VecDeque::new(),
@@ -133,7 +133,7 @@ impl<P> Default for Fetching<P> {
     }
 }
 
-impl<P> Fetching<P> {
+impl<P> Downloads<P> {
     /// Whether announced keys are queued behind a saturated link. Another anti-entropy request would only announce them
     /// again.
     pub(in crate::kv) fn has_backlog(&self) -> bool {
@@ -153,7 +153,7 @@ impl<P> Fetching<P> {
     }
 
     /// Cancels downloads from departed members. Anti-entropy finds the keys on other members.
-    pub(in crate::kv) fn give_up(&mut self, is_gone: &dyn Fn(&P) -> bool) {
+    pub(in crate::kv) fn cancel_departed(&mut self, is_gone: &dyn Fn(&P) -> bool) {
         self.open.retain(|open| !is_gone(&open.wanted.with));
         self.waiting.retain(|wanted| !is_gone(&wanted.with));
     }
@@ -175,39 +175,41 @@ impl<P: Peer> KvState<P> {
         let is_named = |wanted: &AnnouncedKey<P>| wanted.dot == dot && wanted.with == *from.addr;
         if part.total > max_len(cx) {
             cx.stats.kv_dropped += 1;
-            return self.note_refusal(cx.now, dot);
+            return self.record_rejection(cx.now, dot);
         }
         if part.total == 0 {
             // The write has been superseded on the other member. Anti-entropy will find the newer one.
-            self.fetching.open.retain(|open| !is_named(&open.wanted));
+            self.downloads.open.retain(|open| !is_named(&open.wanted));
             return;
         }
         let wanted = AnnouncedKey { dot, with: from.addr.clone(), total: part.total, sum: part.sum };
         if !part.bytes.is_empty() {
             return self.store_part(cx, from, wanted, &part);
         }
-        self.note_announced(from.addr, dot);
+        self.record_announced(from.addr, dot);
         if self.was_rejected(cx, &part) {
-            return self.note_refusal(cx.now, dot);
+            return self.record_rejection(cx.now, dot);
         }
         // The key has changed and may no longer have the requested parts, in which case no response would ever arrive.
         // Restart the download.
-        self.fetching.open.retain(|open| !(open.is_stalled() && open.wanted.dot == dot && open.wanted.sum != part.sum));
+        self.downloads
+            .open
+            .retain(|open| !(open.is_stalled() && open.wanted.dot == dot && open.wanted.sum != part.sum));
         let is_same = |other: &AnnouncedKey<P>| other.dot == dot || (other.total, other.sum) == (part.total, part.sum);
-        let waits = self.fetching.waiting.iter().position(is_same);
-        if let Some(open) = self.fetching.open.iter_mut().find(|open| is_same(&open.wanted)) {
+        let waits = self.downloads.waiting.iter().position(is_same);
+        if let Some(open) = self.downloads.open.iter_mut().find(|open| is_same(&open.wanted)) {
             if open.is_stalled() && open.wanted.with != wanted.with {
                 // The current source is unresponsive, so switch to this member.
                 (open.wanted.with, open.tries, open.due) = (wanted.with, 0, cx.now);
             }
         } else if let Some(at) = waits {
-            if self.fetching.is_silent(&self.fetching.waiting[at].with) {
-                self.fetching.waiting[at] = wanted;
+            if self.downloads.is_silent(&self.downloads.waiting[at].with) {
+                self.downloads.waiting[at] = wanted;
             }
-        } else if self.fetching.waiting.len() == cx.budget.cap(MAX_WAITING) {
+        } else if self.downloads.waiting.len() == cx.budget.cap(MAX_WAITING) {
             cx.stats.kv_unfetched += 1;
         } else if !self.has_announced_key(cx, &wanted) {
-            self.fetching.waiting.push_back(wanted);
+            self.downloads.waiting.push_back(wanted);
         }
     }
 
@@ -215,9 +217,9 @@ impl<P: Peer> KvState<P> {
     /// application, which needs the key's name.
     fn was_rejected(&self, cx: &Cx<'_, P>, part: &Part<'_>) -> bool {
         let needs_names = self.comparison.running.as_ref().is_some_and(|running| running.report.is_some());
-        let lacks_bytes = !self.has_room_for_remote(cx.budget, part.total);
+        let lacks_bytes = !self.has_capacity_for_remote(cx.budget, part.total);
         let is_full = lacks_bytes || self.store.size().keys >= cx.config.kv.max_entries;
-        let rejections = &self.fetching.rejections;
+        let rejections = &self.downloads.rejections;
         // If the rejection cannot be remembered, skip the download, or it would be repeated forever.
         !needs_names
             && (rejections.holds(cx.now, part.sum, is_full) || lacks_bytes && rejections.is_full(cx.now, cx.budget))
@@ -227,8 +229,8 @@ impl<P: Peer> KvState<P> {
     /// However, members that have seen the same writes can still differ, so the checksums must also match once
     /// anti-entropy finds no more missing writes.
     fn has_announced_key(&self, cx: &Cx<'_, P>, wanted: &AnnouncedKey<P>) -> bool {
-        if !self.pull.is_idle() {
-            return self.is_sure(&wanted.dot);
+        if !self.pull.is_fruitless() {
+            return self.is_resolved(&wanted.dot);
         }
         let found = self.store.find(&Version::from(&wanted.dot));
         found.is_some_and(|(key, item)| cx.hashes.body(&encode(key, &item, &wanted.dot)) == wanted.sum)
@@ -236,15 +238,15 @@ impl<P: Peer> KvState<P> {
 
     fn store_part(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, of: AnnouncedKey<P>, part: &Part<'_>) {
         let is_named = |open: &Download<P>| open.wanted.dot == of.dot && open.wanted.with == of.with;
-        let Some(at) = self.fetching.open.iter().position(is_named) else { return };
+        let Some(at) = self.downloads.open.iter().position(is_named) else { return };
         let sum = of.sum;
         let wait = packet_timeout(cx, from.addr);
         let reordering = reordering_window(cx, from.addr);
-        let Fetching { limit, sensor, .. } = &mut self.fetching;
+        let Downloads { limit, sensor, .. } = &mut self.downloads;
         if limit.bytes() < max_window(cx, from.row) * PART && !sensor.has_queue() {
             limit.on_arrival(PART, limit.bytes(), false);
         }
-        let open = &mut self.fetching.open[at];
+        let open = &mut self.downloads.open[at];
         if open.wanted != of {
             // The key has changed on the other member, which is now sending the new state. Restart the download.
             let (asked, request) = (open.asked, open.request);
@@ -261,15 +263,15 @@ impl<P: Peer> KvState<P> {
         // Parts are served in request order, so any parts still missing from earlier requests were lost.
         let answered = if answers_last { open.request.number } else { 0 };
         if let Some(asked_at) = asked_at {
-            self.fetching.sensor.sample(cx.now.since(asked_at));
+            self.downloads.sensor.sample(cx.now.since(asked_at));
         }
-        for open in self.fetching.open.iter_mut().filter(|open| open.wanted.with == *from.addr) {
+        for open in self.downloads.open.iter_mut().filter(|open| open.wanted.with == *from.addr) {
             let is_overtaken = open.request.number < answered;
             open.due = if is_overtaken { open.due.min(cx.now + reordering) } else { cx.now + wait };
         }
-        let open = &self.fetching.open[at];
+        let open = &self.downloads.open[at];
         if open.missing == 0 && open.asked == open.has.len() {
-            let open = self.fetching.open.remove(at);
+            let open = self.downloads.open.remove(at);
             self.finish_download(cx, from, &open.bytes, sum, part.expires);
         }
     }
@@ -292,7 +294,7 @@ impl<P: Peer> KvState<P> {
         self.record_remote_state(cx, from.addr, &key, &item);
         self.end_diff_if_named(cx);
         if let JoinOutcome::Exceeds(limit) = self.merge_state(cx, &key, &item, true, &mut outgoing) {
-            self.fetching.rejections.insert(cx.now, sum, limit, cx.budget);
+            self.downloads.rejections.insert(cx.now, sum, limit, cx.budget);
         }
         self.answer_states(cx, from.addr.clone(), outgoing);
     }
@@ -304,19 +306,19 @@ impl<P: Peer> KvState<P> {
         cx: &mut Cx<'_, P>,
         is_arriving: impl Fn(&Cx<'_, P>, NodeId) -> bool,
     ) {
-        if self.fetching.waiting.is_empty() && self.fetching.open.is_empty() {
+        if self.downloads.waiting.is_empty() && self.downloads.open.is_empty() {
             return;
         }
-        let window = self.fetching.limit.bytes() / PART;
-        let mut room = window.saturating_sub(self.fetching.parts_in_flight());
+        let window = self.downloads.limit.bytes() / PART;
+        let mut room = window.saturating_sub(self.downloads.parts_in_flight());
         if room < window.min(MAX_WINDOW) / 2 {
             return;
         }
         while room > 0 {
             let is_begun = |open: &Download<P>| open.asked < open.has.len() && !open.is_stalled();
-            let begun = self.fetching.open.iter().position(is_begun);
+            let begun = self.downloads.open.iter().position(is_begun);
             let Some(at) = begun.or_else(|| self.open_next(cx, &is_arriving)) else { return };
-            let open = &mut self.fetching.open[at];
+            let open = &mut self.downloads.open[at];
             let (first, count) = (open.asked, room.min(open.has.len() - open.asked));
             open.asked += count;
             open.missing += count;
@@ -330,26 +332,26 @@ impl<P: Peer> KvState<P> {
     fn open_next(&mut self, cx: &Cx<'_, P>, is_arriving: &impl Fn(&Cx<'_, P>, NodeId) -> bool) -> Option<usize> {
         loop {
             let may_begin = |wanted: &AnnouncedKey<P>| {
-                !is_arriving(cx, wanted.dot.writer.id) && !self.fetching.is_silent(&wanted.with)
+                !is_arriving(cx, wanted.dot.writer.id) && !self.downloads.is_silent(&wanted.with)
             };
-            let at = self.fetching.waiting.iter().position(may_begin)?;
-            let Fetching { waiting, open, .. } = &mut self.fetching;
+            let at = self.downloads.waiting.iter().position(may_begin)?;
+            let Downloads { waiting, open, .. } = &mut self.downloads;
             let used = open.iter().map(|open| open.wanted.total).sum::<usize>();
             if waiting[at].total > max_len(cx).saturating_sub(used) {
                 return None;
             }
             let wanted = waiting.remove(at)?;
             if !self.has_announced_key(cx, &wanted) {
-                self.fetching.open.push(Download::new(wanted, cx.now));
-                return Some(self.fetching.open.len() - 1);
+                self.downloads.open.push(Download::new(wanted, cx.now));
+                return Some(self.downloads.open.len() - 1);
             }
         }
     }
 
     /// Requests the missing parts of a key, from part `first` up to the last one admitted by the window.
     fn ask_for_parts(&mut self, cx: &mut Cx<'_, P>, at: usize, mut first: usize) {
-        let wait = packet_timeout(cx, &self.fetching.open[at].wanted.with);
-        let Fetching { open, requests, .. } = &mut self.fetching;
+        let wait = packet_timeout(cx, &self.downloads.open[at].wanted.with);
+        let Downloads { open, requests, .. } = &mut self.downloads;
         let open = &mut open[at];
         *requests += 1;
         open.request = Request { number: *requests, first, at: cx.now, is_repeat: open.tries > 0 };
@@ -366,14 +368,14 @@ impl<P: Peer> KvState<P> {
 
     /// Requests parts again if they have timed out.
     pub(in crate::kv) fn fetch_if_due(&mut self, cx: &mut Cx<'_, P>) {
-        while let Some(at) = self.fetching.open.iter().position(|open| open.due().is_some_and(|at| at <= cx.now)) {
-            let open = &mut self.fetching.open[at];
+        while let Some(at) = self.downloads.open.iter().position(|open| open.due().is_some_and(|at| at <= cx.now)) {
+            let open = &mut self.downloads.open[at];
             open.tries += 1;
-            let is_congested = open.is_stalled() || self.fetching.sensor.has_queue();
-            self.fetching.limit.on_loss(cx.now, open.request.at, PART, usize::MAX, is_congested);
+            let is_congested = open.is_stalled() || self.downloads.sensor.has_queue();
+            self.downloads.limit.on_loss(cx.now, open.request.at, PART, usize::MAX, is_congested);
             if open.tries > MAX_RETRIES {
-                let with = self.fetching.open.remove(at).wanted.with;
-                self.fetching.waiting.retain(|wanted| wanted.with != with);
+                let with = self.downloads.open.remove(at).wanted.with;
+                self.downloads.waiting.retain(|wanted| wanted.with != with);
             } else {
                 self.ask_for_parts(cx, at, 0);
             }

@@ -29,14 +29,14 @@ const MAX_FETCHES: usize = 256;
 
 /// The queued requests for parts, and the encodings of recently requested keys.
 #[derive(Debug)]
-pub(in crate::kv) struct Serving<P> {
+pub(in crate::kv) struct Uploads<P> {
     /// Requests in order of arrival. Each is served completely before the next, so that the requester can soon serve
     /// the parts to others. Only the first one has an intent queued.
     fetches: VecDeque<(Target<P>, Fetch)>,
     pub(in crate::kv) encodings: Encodings,
 }
 
-impl<P> Default for Serving<P> {
+impl<P> Default for Uploads<P> {
     fn default() -> Self {
         Self { fetches: VecDeque::new(), encodings: Encodings::default() }
     }
@@ -57,13 +57,13 @@ impl<P: Peer> KvState<P> {
         let part = Part { expires, total: encoding.bytes.len(), sum: encoding.sum, ..nothing(dot.writer, dot.counter) };
         packet.section(tag::KV_PART, |w| part.write(w))?;
         // Cache the encoding now, because the write may be superseded before the first request arrives.
-        self.serving.encodings.insert(encoding, cx.budget);
+        self.uploads.encodings.insert(encoding, cx.budget);
         Ok(())
     }
 
     /// Queues the response to a request, omitting any parts that are already queued.
     pub(in crate::kv) fn handle_fetch(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, mut fetch: Fetch) {
-        let fetches = &mut self.serving.fetches;
+        let fetches = &mut self.uploads.fetches;
         for (other, queued) in fetches.iter() {
             if other.addr == to.addr && (queued.writer, queued.counter) == (fetch.writer, fetch.counter) {
                 fetch.mask &= !mask_from(queued, fetch.first);
@@ -83,11 +83,11 @@ impl<P: Peer> KvState<P> {
     }
 
     fn serve_next(&mut self, cx: &mut Cx<'_, P>) {
-        let Some((to, _)) = self.serving.fetches.front() else { return };
+        let Some((to, _)) = self.uploads.fetches.front() else { return };
         if self.intents.is_full(to.lane) {
             // The members will retry.
-            cx.stats.kv_unfetched += self.serving.fetches.len() as u64;
-            self.serving.fetches.clear();
+            cx.stats.kv_unfetched += self.uploads.fetches.len() as u64;
+            self.uploads.fetches.clear();
             return;
         }
         self.intents.push(cx.stats, to.clone(), Intent::Parts);
@@ -95,12 +95,12 @@ impl<P: Peer> KvState<P> {
 
     /// Writes as many parts of the first request as fit.
     pub(in crate::kv) fn write_parts(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
-        let Some((to, fetch)) = self.serving.fetches.pop_front() else { return };
+        let Some((to, fetch)) = self.uploads.fetches.pop_front() else { return };
         let mask = fetch.mask;
         match self.write_requested(cx, fetch, packet) {
             // Not even one part fits, and the next packet would be no larger.
             Some(rest) if rest.mask == mask => cx.stats.kv_unfetched += 1,
-            Some(rest) => self.serving.fetches.push_front((to, rest)),
+            Some(rest) => self.uploads.fetches.push_front((to, rest)),
             None => (),
         }
         self.serve_next(cx);
@@ -135,12 +135,12 @@ impl<P: Peer> KvState<P> {
     /// Returns the encoding of the key that a write identifies, or `None` if it is not cached and no key contains that
     /// write.
     fn encoding(&mut self, cx: &Cx<'_, P>, dot: Dot<Identity>) -> Option<&mut Encoding> {
-        if self.serving.encodings.get(&dot).is_none() {
+        if self.uploads.encodings.get(&dot).is_none() {
             let (key, item) = self.store.find(&Version::from(&dot))?;
             let encoding = Encoding { is_in_transfer: true, ..encoding_of(cx, key, &item, dot) };
-            self.serving.encodings.insert(encoding, cx.budget);
+            self.uploads.encodings.insert(encoding, cx.budget);
         }
-        self.serving.encodings.get(&dot)
+        self.uploads.encodings.get(&dot)
     }
 }
 
@@ -182,7 +182,7 @@ mod tests {
     use crate::identity::NodeId;
 
     #[test]
-    fn the_mask_of_a_request_begins_with_any_part() {
+    fn request_mask_can_start_at_any_part() {
         let (writer, mask) = (Identity::new(NodeId::from_name("a"), 1), 0b1011);
         let fetch = Fetch { writer, counter: 1, first: 40, mask };
         let from = |first| mask_from(&fetch, first);

@@ -5,7 +5,7 @@
 //! signature and a marker to each value. The signature is therefore replicated and persisted along with the value, and
 //! is stripped before readers see it.
 
-pub(super) mod run;
+pub(super) mod ephemeral;
 #[cfg(feature = "identities")]
 pub(super) mod signed;
 #[cfg(not(feature = "identities"))]
@@ -26,7 +26,7 @@ pub(super) fn split(value: &[u8]) -> (&[u8], Option<&[u8; 96]>) {
 }
 
 /// Returns the value as readers see it. `own` indicates whether the key has an owner.
-pub(super) fn seen(own: bool, value: &[u8]) -> &[u8] {
+pub(super) fn payload(own: bool, value: &[u8]) -> &[u8] {
     if own { split(value).0 } else { value }
 }
 

@@ -142,7 +142,11 @@ impl<P: Peer> KvState<P> {
 
     /// Runs `restore` with signature checks disabled. The restored writes and deletions are this node's own, so none of
     /// them must be reverted.
-    pub(in crate::kv) fn trusting(&mut self, cx: &mut Cx<'_, P>, restore: impl FnOnce(&mut Self, &mut Cx<'_, P>)) {
+    pub(in crate::kv) fn without_verification(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        restore: impl FnOnce(&mut Self, &mut Cx<'_, P>),
+    ) {
         let key = self.own.key.take();
         restore(self, cx);
         self.own.key = key;
@@ -160,7 +164,7 @@ impl<P: Peer> KvState<P> {
         self.own.review_at = Some(cx.now + REVIEW_INTERVAL);
     }
 
-    /// If a scan is due, returns other members' stored keys that [`Self::is_by_owner`] would reject as unsigned.
+    /// If a scan is due, returns other members' stored keys that [`Self::verify_owner`] would reject as unsigned.
     pub(crate) fn poll_unsigned_keys(&mut self, now: Instant, me: NodeId) -> Vec<(NodeId, Vec<u8>)> {
         let mut unsigned = Vec::new();
         if !self.own.are_signed() || self.own.review_at.is_none_or(|at| now < at) {
@@ -181,7 +185,7 @@ impl<P: Peer> KvState<P> {
 
     /// Returns the next of this node's keys to rewrite: one that another member deleted, or that was written before
     /// signing was enabled or by an earlier run.
-    pub(crate) fn take_lost(&mut self, now: Instant, me: NodeId) -> Option<(Vec<u8>, Vec<u8>, WriteOptions)> {
+    pub(crate) fn next_key_to_rewrite(&mut self, now: Instant, me: NodeId) -> Option<(Vec<u8>, Vec<u8>, WriteOptions)> {
         if core::mem::take(&mut self.own.relist) {
             self.own.inherited =
                 self.store.range(&Key::range(Scope::Own(me), b"")).map(|(key, _)| key.clone()).collect();
@@ -226,13 +230,13 @@ impl<P: Peer> KvState<P> {
 
     /// Verifies that the new writes in an item were made by the key's owner. If the rate limit prevents verification,
     /// they are rejected, and anti-entropy resends them.
-    pub(in crate::kv) fn is_by_owner(&mut self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
+    pub(in crate::kv) fn verify_owner(&mut self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
         let Scope::Own(owner) = key.scope() else { return true };
         if !self.own.are_signed() || item.content().is_empty() {
             return true;
         }
         let Some(register) = item.content().as_register() else { return false };
-        let new = register.values().filter(|(dot, ..)| !self.is_sure(dot)).collect::<Vec<_>>();
+        let new = register.values().filter(|(dot, ..)| !self.is_resolved(dot)).collect::<Vec<_>>();
         for (dot, _, value) in new {
             let second = cx.now.as_micros() / 1_000_000;
             if self.own.checks.0 != second {

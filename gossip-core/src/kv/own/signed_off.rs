@@ -36,11 +36,15 @@ impl OwnKeys {
 
 #[allow(clippy::unused_self, reason = "as with the feature")]
 impl<P: Peer> KvState<P> {
-    pub(in crate::kv) fn trusting(&mut self, cx: &mut Cx<'_, P>, restore: impl FnOnce(&mut Self, &mut Cx<'_, P>)) {
+    pub(in crate::kv) fn without_verification(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        restore: impl FnOnce(&mut Self, &mut Cx<'_, P>),
+    ) {
         restore(self, cx);
     }
 
-    pub(in crate::kv) fn is_by_owner(&self, _: &Cx<'_, P>, _: &Key, _: &Item) -> bool {
+    pub(in crate::kv) fn verify_owner(&self, _: &Cx<'_, P>, _: &Key, _: &Item) -> bool {
         true
     }
 }

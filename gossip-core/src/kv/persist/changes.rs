@@ -11,20 +11,20 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::annex::Annex;
+use super::trailer::Trailer;
 use super::{identity, item, put_identity, put_item, skip_item, u64};
 use crate::identity::{Identity, NodeId};
 use crate::kv::data::item::Item;
 use crate::kv::data::join::Visibility;
 use crate::kv::data::key::Key;
-use crate::kv::data::lifetime::{is_hidden, is_shown, start_age};
+use crate::kv::data::lifetime::{is_expired_entry, is_readable, start_age};
 use crate::kv::{KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::snapshot::{Reader, SnapshotError, list};
 use crate::time::Instant;
 
-const DATE: NodeId = NodeId::from_bytes([0; 16]);
+const WALL_CLOCK_ID: NodeId = NodeId::from_bytes([0; 16]);
 
 /// The position of a snapshot or journal record in a node's history, which continues across restarts.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,17 +32,17 @@ pub(crate) struct Position {
     /// The sequence number. Each record advances it by 2, so that a snapshot can take the number between two records.
     pub(crate) number: u64,
     /// The node's cumulative uptime, in milliseconds.
-    pub(crate) running_ms: u64,
+    pub(crate) uptime_ms: u64,
 }
 
 impl Position {
     pub(crate) fn put(self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.number.to_be_bytes());
-        out.extend_from_slice(&self.running_ms.to_be_bytes());
+        out.extend_from_slice(&self.uptime_ms.to_be_bytes());
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
-        Some(Self { number: u64(reader)?, running_ms: u64(reader)? })
+        Some(Self { number: u64(reader)?, uptime_ms: u64(reader)? })
     }
 }
 
@@ -61,8 +61,8 @@ impl Tracking {
     /// Returns the position of a record (if `ahead` is 0) or a snapshot (if `ahead` is 1) that starts at `now`.
     pub(crate) fn position(&self, now: Instant, ahead: u64) -> Position {
         let passed = u64::try_from(now.since(self.began).as_millis()).unwrap_or(u64::MAX);
-        let Position { number, running_ms } = self.position;
-        Position { number: number.saturating_add(ahead), running_ms: running_ms.saturating_add(passed) }
+        let Position { number, uptime_ms } = self.position;
+        Position { number: number.saturating_add(ahead), uptime_ms: uptime_ms.saturating_add(passed) }
     }
 }
 
@@ -88,7 +88,7 @@ pub(crate) struct Replay {
 impl Replay {
     /// Starts a replay from the snapshot at `position`.
     pub(crate) fn after(position: Position) -> Self {
-        Self { position, first_ms: position.running_ms, ..Self::default() }
+        Self { position, first_ms: position.uptime_ms, ..Self::default() }
     }
 
     /// Advances the replay past a record. Returns false if the restored state already includes that record.
@@ -103,22 +103,22 @@ impl Replay {
     }
 
     /// Reads a record's wall-clock time from the start of its writer list, if it has one.
-    pub(crate) fn note_date(&mut self, record: Position, mut writers: Reader<'_>) {
+    pub(crate) fn read_wall_clock(&mut self, record: Position, mut writers: Reader<'_>) {
         let first = writers.u32().filter(|count| *count > 0).and_then(|_| identity(&mut writers));
-        if let Some(date) = first.filter(|first| first.id == DATE) {
-            self.date = Some((record.running_ms, date.generation));
+        if let Some(date) = first.filter(|first| first.id == WALL_CLOCK_ID) {
+            self.date = Some((record.uptime_ms, date.generation));
         }
     }
 
     /// Returns the node's downtime: the wall-clock time between the end of the replayed history and `unix_ms`.
-    fn absence(&self, unix_ms: u64) -> Duration {
-        let Some((running_ms, then)) = self.date else { return Duration::ZERO };
-        let end = then.saturating_add(self.position.running_ms.saturating_sub(running_ms));
+    fn downtime(&self, unix_ms: u64) -> Duration {
+        let Some((uptime_ms, then)) = self.date else { return Duration::ZERO };
+        let end = then.saturating_add(self.position.uptime_ms.saturating_sub(uptime_ms));
         Duration::from_millis(unix_ms.saturating_sub(end))
     }
 
     fn passed(&self) -> Duration {
-        Duration::from_millis(self.position.running_ms.saturating_sub(self.first_ms))
+        Duration::from_millis(self.position.uptime_ms.saturating_sub(self.first_ms))
     }
 }
 
@@ -133,7 +133,7 @@ impl<P: Peer> KvState<P> {
 
     /// Appends the changed writers and keys to a journal record, and starts tracking changes for the next record.
     pub(crate) fn put_changes(&mut self, now: Instant, unix_ms: Option<u64>, out: &mut Vec<u8>) {
-        let date = unix_ms.filter(|_| self.store.has_expiring()).map(|unix_ms| Identity::new(DATE, unix_ms));
+        let date = unix_ms.filter(|_| self.store.has_expiring()).map(|unix_ms| Identity::new(WALL_CLOCK_ID, unix_ms));
         let writers: Vec<Identity> = date.into_iter().chain(self.context.take_changed().iter().copied()).collect();
         list(out, writers.iter(), |out, writer| {
             put_identity(out, *writer);
@@ -143,11 +143,11 @@ impl<P: Peer> KvState<P> {
             });
         });
         let keys = self.store.take_changed();
-        let mut annex = Vec::new();
-        let count = keys.len() as u32 + Annex::of_changes(self).put(&mut annex);
+        let mut trailer = Vec::new();
+        let count = keys.len() as u32 + Trailer::of_changes(self).put(&mut trailer);
         out.extend_from_slice(&count.to_be_bytes());
         keys.iter().for_each(|key| put_item(out, now, key, &self.store.view(key).unwrap_or_default()));
-        out.extend_from_slice(&annex);
+        out.extend_from_slice(&trailer);
         self.end_record();
     }
 
@@ -155,7 +155,7 @@ impl<P: Peer> KvState<P> {
     pub(crate) fn shed_changes(&mut self, max_entries: usize) -> bool {
         let is_full = self.store.changed() > max_entries;
         if is_full {
-            drop((self.context.take_changed(), self.store.take_changed(), Annex::of_changes(self)));
+            drop((self.context.take_changed(), self.store.take_changed(), Trailer::of_changes(self)));
             self.end_record();
         }
         is_full
@@ -208,9 +208,9 @@ impl<P: Peer> KvState<P> {
             return Ok(false);
         }
         let (key, mut item, ttl) = item(reader).ok_or(SnapshotError::Damaged)?;
-        if let Some(annex) = Annex::read(&key, &item) {
-            replay.date = annex.unix_ms.map(|unix_ms| (replay.position.running_ms, unix_ms)).or(replay.date);
-            self.restore_annex(cx.now, &annex);
+        if let Some(trailer) = Trailer::read(&key, &item) {
+            replay.date = trailer.unix_ms.map(|unix_ms| (replay.position.uptime_ms, unix_ms)).or(replay.date);
+            self.restore_trailer(cx.now, &trailer);
             return Ok(true);
         }
         if item.heads().is_empty() {
@@ -218,7 +218,7 @@ impl<P: Peer> KvState<P> {
         }
         item.expires = ttl.map(|ttl| cx.now + ttl);
         start_age(&mut item, cx.now);
-        if !is_hidden(&item, cx.now) {
+        if !is_expired_entry(&item, cx.now) {
             item.expires = item.expires.map(|at| at + replay.passed());
         }
         for stamp in item.stamps() {
@@ -230,8 +230,8 @@ impl<P: Peer> KvState<P> {
         }
         let live = self.store.live();
         let head = item.heads().last().map(Version::from);
-        let is_visible = is_shown(&item, cx.now);
-        self.watch_run(cx, &key, &Item::default(), &item);
+        let is_visible = is_readable(&item, cx.now);
+        self.track_ephemeral_change(cx, &key, &Item::default(), &item);
         self.store_item(cx, &key, item);
         if let Some(head) = head {
             let visibility = Visibility { before: self.store.live() < live, after: is_visible };
@@ -242,26 +242,26 @@ impl<P: Peer> KvState<P> {
 
     /// Marks the writes of the keys that are still ahead of the causal context as seen. These keys are missing from the
     /// journal, so they are added to its next record.
-    pub(crate) fn note_ahead(&mut self, cx: &Cx<'_, P>, replay: &mut Replay) {
+    pub(crate) fn mark_ahead_seen(&mut self, cx: &Cx<'_, P>, replay: &mut Replay) {
         for key in core::mem::take(&mut replay.ahead) {
             let dots = self.store.open(&key).unwrap_or_default().dots();
             if !dots.iter().all(|dot| self.context.contains(dot)) {
                 dots.iter().for_each(|dot| self.mark_seen(cx, dot));
-                self.store.note_changed(&key);
+                self.store.mark_changed(&key);
             }
         }
     }
 
     /// Accounts for the time that the replayed records span, by reducing TTLs and increasing the age of deletions.
-    fn count_replayed_time(&mut self, cx: &Cx<'_, P>, time: Duration) {
+    fn apply_replayed_time(&mut self, cx: &Cx<'_, P>, time: Duration) {
         if time.is_zero() {
             return;
         }
         for key in self.store.expiring_keys() {
             self.store.shorten_lifetime(&key, time, cx.now);
         }
-        let counters = self.store.live_after(None).filter(|(_, held)| !held.is_visible()).map(|(key, _)| key);
-        let tombstones = self.store.remains().oldest_first().filter(|it| !it.is_hidden).map(|it| &it.key);
+        let counters = self.store.live_after(None).filter(|(_, stored)| !stored.is_visible()).map(|(key, _)| key);
+        let tombstones = self.store.dead_entries().oldest_first().filter(|it| !it.is_expired_entry).map(|it| &it.key);
         for key in counters.chain(tombstones).cloned().collect::<Vec<_>>() {
             let mut item = self.store.open(&key).unwrap_or_default();
             item.expires = item.expires.map(|at| at.saturating_sub(time));
@@ -271,21 +271,21 @@ impl<P: Peer> KvState<P> {
 
     /// Finishes a replay and starts tracking changes for the journal.
     pub(crate) fn end_replay(&mut self, cx: &mut Cx<'_, P>, mut replay: Replay, members: (u64, [u8; 8])) {
-        self.count_replayed_time(cx, replay.passed());
+        self.apply_replayed_time(cx, replay.passed());
         for list in self.doubts.lists_mut() {
             list.changed = Some(gossip_crdt::Context::new());
         }
         self.store.track_changes();
         self.context.track_changes();
-        self.note_ahead(cx, &mut replay);
-        self.trusting(cx, |state, cx| state.pass_former_lives(cx));
+        self.mark_ahead_seen(cx, &mut replay);
+        self.without_verification(cx, |state, cx| state.skip_used_generations(cx));
         self.sample_records(cx);
-        let absence = if cx.wall.1 > 0 { replay.absence(cx.unix_ms()) } else { Duration::ZERO };
+        let downtime = if cx.wall.1 > 0 { replay.downtime(cx.unix_ms()) } else { Duration::ZERO };
         let mut keys = self.store.expiring_keys();
         // Skip the keys that were restored from a `Writes` batch, because the downtime has already been deducted
         // from their TTLs.
-        keys.retain(|key| !self.expiring_by_date.contains(key));
-        self.count_absence(cx, keys, absence);
+        keys.retain(|key| !self.wall_clock_expiries.contains(key));
+        self.apply_downtime(cx, keys, downtime);
         self.tracking = Some(Box::new(Tracking { position: replay.position, began: cx.now, members }));
     }
 }

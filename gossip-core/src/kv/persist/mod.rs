@@ -1,16 +1,16 @@
 //! Serialises the key-value store, meaning its causal context and its keys, to and from snapshots. Batches of
 //! individual writes use the same format, so that they can be journalled between snapshots.
 
-mod annex;
 mod changes;
+mod trailer;
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use gossip_crdt::Codec as _;
 
-use self::annex::Annex;
 pub(crate) use self::changes::{Position, Replay, Tracking};
+use self::trailer::Trailer;
 use super::data::item::{Item, expires_in, is_of};
 use super::data::key::Key;
 use super::repair::sync::Range;
@@ -29,20 +29,20 @@ pub(crate) struct Persisted {
     runs: Vec<Range>,
     /// The keys, each with its item and remaining TTL.
     items: Vec<(Key, Item, Option<Duration>)>,
-    annex: Annex,
+    trailer: Trailer,
 }
 
 impl Persisted {
     /// Decodes a store that must span the entire input. Empty input is an empty store.
     pub(crate) fn read(mut reader: Reader<'_>) -> Option<Self> {
         if reader.rest().is_empty() {
-            return Some(Self { runs: Vec::new(), items: Vec::new(), annex: Annex::default() });
+            return Some(Self { runs: Vec::new(), items: Vec::new(), trailer: Trailer::default() });
         }
         let runs = reader.list(|r| Some((identity(r)?, u64(r)?, u64(r)?)))?;
         let mut items = reader.list(item)?;
-        let annex = items.last().and_then(|(key, item, _)| Annex::read(key, item));
-        items.truncate(items.len() - usize::from(annex.is_some()));
-        reader.rest().is_empty().then_some(Self { runs, items, annex: annex.unwrap_or_default() })
+        let trailer = items.last().and_then(|(key, item, _)| Trailer::read(key, item));
+        items.truncate(items.len() - usize::from(trailer.is_some()));
+        reader.rest().is_empty().then_some(Self { runs, items, trailer: trailer.unwrap_or_default() })
     }
 }
 
@@ -52,7 +52,7 @@ pub(crate) enum SnapshotCursor {
     /// Continue with the keys that have content, after this key or from the start.
     Live(Option<Key>),
     /// Continue with the tombstones and expired entries, from this sequence number.
-    Remains(u32),
+    DeadEntries(u32),
     End,
 }
 
@@ -92,22 +92,22 @@ impl<P: Peer> KvState<P> {
                     break;
                 }
             }
-            *place = next.map_or(SnapshotCursor::Remains(0), |last| SnapshotCursor::Live(Some(last)));
+            *place = next.map_or(SnapshotCursor::DeadEntries(0), |last| SnapshotCursor::Live(Some(last)));
         }
-        if let SnapshotCursor::Remains(first) = *place {
-            for (number, remnant) in self.store.remains().from(first) {
+        if let SnapshotCursor::DeadEntries(first) = *place {
+            for (number, dead_entry) in self.store.dead_entries().from(first) {
                 if out.len() >= end {
-                    *place = SnapshotCursor::Remains(number);
+                    *place = SnapshotCursor::DeadEntries(number);
                     return count;
                 }
-                let mut item = remnant.open();
+                let mut item = dead_entry.open();
                 // The key may have expired after the snapshot started.
-                item.expires = if remnant.is_hidden { Some(now) } else { item.expires };
-                put_item(out, now, &remnant.key, &item);
+                item.expires = if dead_entry.is_expired_entry { Some(now) } else { item.expires };
+                put_item(out, now, &dead_entry.key, &item);
                 count += 1;
             }
             *place = SnapshotCursor::End;
-            count += Annex::of_date(date).with_all(self).put(out);
+            count += Trailer::with_unix_ms(date).with_all(self).put(out);
         }
         count
     }
@@ -115,15 +115,15 @@ impl<P: Peer> KvState<P> {
     /// Appends the entire store to a snapshot.
     pub(crate) fn persist(&self, now: Instant, date: Option<u64>, out: &mut Vec<u8>) {
         self.persist_runs(out);
-        let mut annex = Vec::new();
-        let count = self.store.len() as u32 + Annex::of_date(date).with_all(self).put(&mut annex);
+        let mut trailer = Vec::new();
+        let count = self.store.len() as u32 + Trailer::with_unix_ms(date).with_all(self).put(&mut trailer);
         // Reserve all the space up front. Otherwise each reallocation would copy a large store and briefly hold it
         // twice.
         let size = |(key, item): (&Key, Item)| 26 + key.as_ref().len() + item.size();
-        out.reserve_exact(self.store.iter().map(size).sum::<usize>() + annex.len() + 16);
+        out.reserve_exact(self.store.iter().map(size).sum::<usize>() + trailer.len() + 16);
         out.extend_from_slice(&count.to_be_bytes());
         self.store.iter().for_each(|(key, item)| put_item(out, now, key, &item));
-        out.extend_from_slice(&annex);
+        out.extend_from_slice(&trailer);
     }
 
     /// Restores the store from a snapshot. Storage limits are ignored, because any omitted key would be treated as
@@ -131,21 +131,21 @@ impl<P: Peer> KvState<P> {
     pub(crate) fn restore(&mut self, cx: &mut Cx<'_, P>, map: Persisted) {
         // Do not count clock skew here, because persisted timestamps say nothing about other members' current clocks.
         let skewed = cx.stats.kv_skewed;
-        self.trusting(cx, |state, cx| state.merge_persisted(cx, map));
+        self.without_verification(cx, |state, cx| state.merge_persisted(cx, map));
         cx.stats.kv_skewed = skewed;
         self.sample_records(cx);
     }
 
     fn merge_persisted(&mut self, cx: &mut Cx<'_, P>, mut map: Persisted) {
-        self.keep_own_judgement(&mut map.annex);
-        let saved_at = map.annex.unix_ms.filter(|_| cx.wall.1 > 0);
-        let absence = Duration::from_millis(saved_at.map_or(0, |then| cx.unix_ms().saturating_sub(then)));
-        let mut dated = Vec::new();
+        self.discard_known_doubts(&mut map.trailer);
+        let saved_at = map.trailer.unix_ms.filter(|_| cx.wall.1 > 0);
+        let downtime = Duration::from_millis(saved_at.map_or(0, |then| cx.unix_ms().saturating_sub(then)));
+        let mut keys_with_ttl = Vec::new();
         for (key, mut item, ttl) in map.items {
             item.expires = ttl.map(|ttl| cx.now + ttl);
             self.join(cx, &key, &item);
             if ttl.is_some() && self.store.open(&key).is_some_and(|stored| stored.expires == item.expires) {
-                dated.push(key);
+                keys_with_ttl.push(key);
             }
         }
         for (writer, first, last) in map.runs {
@@ -153,14 +153,14 @@ impl<P: Peer> KvState<P> {
                 cx.stats.kv_dropped += 1;
             }
         }
-        self.restore_annex(cx.now, &map.annex);
-        self.count_absence(cx, dated, absence);
-        self.pass_former_lives(cx);
+        self.restore_trailer(cx.now, &map.trailer);
+        self.apply_downtime(cx, keys_with_ttl, downtime);
+        self.skip_used_generations(cx);
     }
 
     /// Raises this node's generation above all of its previous ones. Other members may have writes from a previous run
     /// that never reached the disk, so reusing its generation could reuse versions.
-    fn pass_former_lives(&self, cx: &mut Cx<'_, P>) {
+    fn skip_used_generations(&self, cx: &mut Cx<'_, P>) {
         let last = generation_of(self.context.last_generation(cx.me.id));
         cx.me.generation = cx.me.generation.max(last.saturating_add(1));
     }
@@ -230,7 +230,7 @@ impl Writes {
     pub fn take(&mut self) -> Vec<u8> {
         let Self { runs, mut items, mut count, date, .. } =
             core::mem::replace(self, Self { last: self.last, ..Self::default() });
-        count += Annex::of_date(date).put(&mut items);
+        count += Trailer::with_unix_ms(date).put(&mut items);
         let mut out = begin();
         list(&mut out, core::iter::empty::<()>(), |_, ()| ());
         list(&mut out, runs.into_iter(), put_run);

@@ -4,7 +4,7 @@
 use gossip_collections::{SmallVec, sort};
 use gossip_crdt::Dot;
 
-use super::arrival::Frame;
+use super::streamed_response::ResponseSection;
 use super::sync::Range;
 use super::updates::EntryError;
 use crate::identity::Identity;
@@ -27,7 +27,11 @@ impl<P: Peer> KvState<P> {
         let has_new_writes = self.context.fingerprint() != fingerprint_before;
         let preceding_write = Dot::new(delta.writer, delta.after);
         let missing_predecessor = Some(preceding_write).filter(|dot| dot.counter > 0 && !self.context.contains(dot));
-        self.note_frame(cx, from, if delta.more { Frame::End } else { Frame::Writes(delta.bytes()) });
+        self.on_response_frame(
+            cx,
+            from,
+            if delta.more { ResponseSection::End } else { ResponseSection::Writes(delta.bytes()) },
+        );
         self.on_response_part(cx, from.addr, has_new_writes, delta.more, missing_predecessor);
     }
 
@@ -57,19 +61,19 @@ impl<P: Peer> KvState<P> {
         let mut were_all_readable = true;
         let mut depends_on_missing_writes = false;
         // The counters of the writes in rejected entries. They remain unseen, so that anti-entropy resends them.
-        let mut refused: SmallVec<[u64; 4]> = SmallVec::new();
+        let mut rejected: SmallVec<[u64; 4]> = SmallVec::new();
         for entry in delta.entries() {
             // Both paths below assume that expired keys have been removed, and the previous entry may have arrived
             // already expired.
             self.expire(cx);
             // Consecutive plain values are marked as seen in a single range.
-            if were_all_readable && refused.is_empty() && self.try_short_path(cx, &entry, first_unmarked) {
+            if were_all_readable && rejected.is_empty() && self.try_short_path(cx, &entry, first_unmarked) {
                 continue;
             }
             if were_all_readable {
-                self.mark_range_seen(cx, (writer, first_unmarked, entry.counter - 1), &refused);
+                self.mark_range_seen(cx, (writer, first_unmarked, entry.counter - 1), &rejected);
                 first_unmarked = entry.counter;
-                refused.retain(|counter| *counter >= first_unmarked);
+                rejected.retain(|counter| *counter >= first_unmarked);
             }
             match self.read_unseen_entry(cx, &entry) {
                 Ok(None) => (),
@@ -78,8 +82,8 @@ impl<P: Peer> KvState<P> {
                 Err(EntryError::MissingBase(counters)) => {
                     depends_on_missing_writes = true;
                     let is_unseen = |counter: &u64| !self.context.contains(&Dot::new(writer, *counter));
-                    refused.extend(counters.into_iter().filter(is_unseen));
-                    sort(&mut refused);
+                    rejected.extend(counters.into_iter().filter(is_unseen));
+                    sort(&mut rejected);
                 }
                 Ok(Some((key, item))) => {
                     // An item is stale if this node has seen all of its heads. Its other writes remain unseen, because
@@ -89,15 +93,15 @@ impl<P: Peer> KvState<P> {
                         !item.heads().is_empty() && item.heads().iter().all(|head| self.context.contains(head));
                     if self.join_remote(cx, &key, &item).is_rejected() || is_stale {
                         let is_unseen = |dot: &&Dot<_>| dot.writer == writer && !self.context.contains(dot);
-                        refused.extend(item.dots().iter().filter(is_unseen).map(|dot| dot.counter));
-                        sort(&mut refused);
+                        rejected.extend(item.dots().iter().filter(is_unseen).map(|dot| dot.counter));
+                        sort(&mut rejected);
                     }
                 }
             }
         }
 
         if were_all_readable {
-            self.mark_range_seen(cx, (writer, first_unmarked, delta.through), &refused);
+            self.mark_range_seen(cx, (writer, first_unmarked, delta.through), &rejected);
         }
         depends_on_missing_writes
     }
@@ -112,18 +116,18 @@ impl<P: Peer> KvState<P> {
             cx.stats.kv_duplicates += 1;
             return true;
         }
-        self.context.has_room(max_writers(cx.config, cx.budget), entry.writer, first_unmarked, first_unmarked)
+        self.context.has_capacity(max_writers(cx.config, cx.budget), entry.writer, first_unmarked, first_unmarked)
             && self.try_join_plain(cx, key_of(entry), entry)
     }
 
     /// Returns whether the context has capacity for the writer of `write`, and records a rejection if it does not.
     pub(super) fn admits_writer(&mut self, cx: &mut Cx<'_, P>, write: Dot<Identity>) -> bool {
-        let has_room = self.context.has_room_for_writer(max_writers(cx.config, cx.budget), write.writer);
-        if !has_room {
+        let has_capacity = self.context.has_writer_capacity(max_writers(cx.config, cx.budget), write.writer);
+        if !has_capacity {
             cx.stats.kv_dropped += 1;
-            self.note_refusal(cx.now, write);
+            self.record_rejection(cx.now, write);
         }
-        has_room
+        has_capacity
     }
 
     /// Marks a writer's counters from `first` to `last` as seen, except those in `excluded`, which must be sorted.

@@ -12,7 +12,7 @@ use super::coverage::Coverage;
 use crate::identity::Identity;
 use crate::kv::KvState;
 use crate::kv::data::context::max_writers;
-use crate::kv::forget::inquiry::Intent;
+use crate::kv::gc::inquiry::Intent;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
 use crate::wire::kv::Section;
@@ -86,10 +86,10 @@ impl<P: Peer> KvState<P> {
         if has_answered { CatchUp::Behind } else { CatchUp::Silent }
     }
 
-    pub(crate) fn hear_joining(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
-        self.steady_writes.note_joiner(cx.now);
+    pub(crate) fn handle_joining(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+        self.steady_writes.record_joiner(cx.now);
         #[cfg(feature = "values")]
-        self.greet_joiner(cx, from);
+        self.request_joiner_version(cx, from);
         if let Some(state) = self.catching_up.as_mut().filter(|state| state.source == from.sender) {
             state.is_joining = Some(true);
         }
@@ -115,11 +115,11 @@ impl<P: Peer> KvState<P> {
                 if let Some(span) = state.coverage.unlisted().filter(|_| !self.is_joining) {
                     self.send_inquiry(cx, from.addr, Intent::AskPage(span.after));
                 }
-                self.steady_writes.note_joiner(cx.now);
+                self.steady_writes.record_joiner(cx.now);
                 self.pull_immediately(cx.now, from.addr);
             }
             Section::Context(page) if state.is_joining.is_some() => {
-                state.coverage.note_page(page, max_writers(cx.config, cx.budget));
+                state.coverage.add_page(page, max_writers(cx.config, cx.budget));
             }
             _ => (),
         }

@@ -12,7 +12,7 @@ use gossip_collections::{SmallVec, backoff};
 use gossip_crdt::Dot;
 use gossip_reconcile::{Found, Session, Slot, Want};
 
-use super::pull::patience;
+use super::pull::response_timeout;
 use crate::identity::Identity;
 use crate::kv::data::item::Item;
 use crate::kv::data::join::JoinOutcome;
@@ -118,7 +118,7 @@ impl<P> Default for Comparison<P> {
 impl<P: Peer> Comparison<P> {
     /// Makes a comparison with a departed member time out immediately, unless the application is waiting for its
     /// report.
-    pub(in crate::kv) fn give_up(&mut self, now: Instant, is_gone: &dyn Fn(&P) -> bool) {
+    pub(in crate::kv) fn cancel_departed(&mut self, now: Instant, is_gone: &dyn Fn(&P) -> bool) {
         if let Some(running) = self.running.as_mut().filter(|it| it.report.is_none() && is_gone(&it.with)) {
             running.retries = RETRIES;
             running.due = now;
@@ -156,7 +156,7 @@ impl<P: Peer> KvState<P> {
         let session = Session::new(cx.rng.u32());
         let to = with.clone();
         self.comparison.running =
-            Some(Box::new(Running { session, with, due: cx.now + patience(cx, &to), retries: 0, report }));
+            Some(Box::new(Running { session, with, due: cx.now + response_timeout(cx, &to), retries: 0, report }));
         self.send(cx, to, Intent::Question);
     }
 
@@ -194,7 +194,7 @@ impl<P: Peer> KvState<P> {
             return self.diff_if_due(cx);
         }
         running.retries = running.retries.saturating_add(1);
-        running.due = cx.now + backoff(patience(cx, &running.with), running.retries - 1, RETRIES);
+        running.due = cx.now + backoff(response_timeout(cx, &running.with), running.retries - 1, RETRIES);
         running.session.retry();
         let to = running.with.clone();
         self.send(cx, to, Intent::Question);
@@ -216,7 +216,7 @@ impl<P: Peer> KvState<P> {
             cx.stats.kv_malformed += 1;
             return;
         }
-        (running.due, running.retries) = (cx.now + patience(cx, from.addr), 0);
+        (running.due, running.retries) = (cx.now + response_timeout(cx, from.addr), 0);
         let mut ours = Vec::new();
         let mut wants = Vec::new();
         let found: Vec<Found> = core::iter::from_fn(|| running.session.poll_found()).collect();
@@ -228,7 +228,7 @@ impl<P: Peer> KvState<P> {
             wants.extend(index.wants(found));
         }
         self.comparison.has_found_own |= !ours.is_empty();
-        Self::note_answer(running, &self.store, answer.len(), &found);
+        Self::record_answer(running, &self.store, answer.len(), &found);
         if running.report.is_some() {
             ours.clear();
         }
@@ -274,7 +274,7 @@ impl<P: Peer> KvState<P> {
         let mut outgoing = Vec::new();
         let mut offered_again = Vec::new();
         let mut reduced = None;
-        self.note_received(from.addr, states.entries.bytes() + 1);
+        self.record_received(from.addr, states.entries.bytes() + 1);
         for entry in states.entries.iter() {
             let Some((key, item)) = read_entry(&entry, cx.now) else {
                 cx.stats.kv_malformed += 1;
@@ -327,18 +327,18 @@ impl<P: Peer> KvState<P> {
             return outcome;
         }
         let known = self.store.open(key).unwrap_or_default();
-        let judged = self.judged(&known, item);
-        let replaced = item.dots().into_iter().filter(|dot| judged.contains(dot) && !self.store.holds(dot));
+        let known_context = self.known_context(&known, item);
+        let replaced = item.dots().into_iter().filter(|dot| known_context.contains(dot) && !self.store.holds(dot));
         let (outlived, gone): (SmallVec<[_; 2]>, SmallVec<[_; 2]>) = replaced.partition(|dot| known.covers(dot));
 
         // Send `Gone` only after the peer has this node's state of the key, or it could be left with no value at all.
         // If this message is itself a response, the peer has already been sent that state.
         let lacks_state = wants_answer && !known.is_deletion() && !known.heads().iter().all(|head| item.covers(head));
-        let is_behind = !outlived.is_empty() || lacks_state && !gone.is_empty() || self.store.is_hidden(key);
+        let is_behind = !outlived.is_empty() || lacks_state && !gone.is_empty() || self.store.is_expired_entry(key);
         if !lacks_state && !item.is_deletion() {
             // A superseded head may have extended the key's TTL. Sending this state after `Gone` restores the correct
             // expiry.
-            let has_expiry = known.is_visible() && known.expires.is_some() && !self.expiring_by_date.contains(key);
+            let has_expiry = known.is_visible() && known.expires.is_some() && !self.wall_clock_expiries.contains(key);
             if wants_answer && has_expiry && !gone.is_empty() {
                 outgoing.push(State::Of(key.clone()));
             }

@@ -52,7 +52,7 @@ impl Coverage {
     }
 
     /// Starts waiting for the writes in a page. Returns whether the page extended the list of writers.
-    pub(in crate::kv) fn note_page(&mut self, page: &ContextPage<'_>, max_writers: usize) -> bool {
+    pub(in crate::kv) fn add_page(&mut self, page: &ContextPage<'_>, max_writers: usize) -> bool {
         let listed = self.listed;
         if Listed::Through(page.after) > listed {
             return false;

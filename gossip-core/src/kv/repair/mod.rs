@@ -6,19 +6,19 @@
 //!
 //! - `pull` schedules requests, `sync` responds to them, and `apply` and `updates` process the responses.
 //! - `compare` reconciles individual keys when the contexts do not explain a difference.
-//! - `futile`, `steady`, `arrival` and `frames_in_flight` throttle redundant repairs.
+//! - `backoff`, `steady`, `streamed_response` and `frames_in_flight` throttle redundant repairs.
 //! - `partial` repairs a replica that is too small to hold every key.
 //! - `catch_up` and `coverage` detect when this node has all of another member's writes.
 
 mod apply;
-pub(super) mod arrival;
+pub(super) mod backoff;
 pub(super) mod catch_up;
 pub(super) mod compare;
 pub(super) mod coverage;
 pub(super) mod frames_in_flight;
-pub(super) mod futile;
 pub(super) mod partial;
 pub(super) mod pull;
 pub(super) mod steady;
+pub(super) mod streamed_response;
 pub(super) mod sync;
 pub(super) mod updates;

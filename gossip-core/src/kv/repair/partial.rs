@@ -34,17 +34,17 @@ const INTERVAL_PER_WRITE: Duration = Duration::from_millis(250);
 const MAX_COMPARISON_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 
 #[derive(Debug, Default)]
-pub(in crate::kv) struct PartialView {
+pub(in crate::kv) struct PartialReplica {
     /// The first and last rejected write of up to `MAX_WRITERS` writers.
-    pub(in crate::kv) refused: Vec<Range>,
-    /// Whether `refused` has changed since the last journal record.
+    pub(in crate::kv) rejected: Vec<Range>,
+    /// Whether `rejected` has changed since the last journal record.
     pub(in crate::kv) is_unsaved: bool,
     refused_at: Instant,
     request_at: Instant,
     compare_at: Instant,
 }
 
-impl PartialView {
+impl PartialReplica {
     /// Brings the next comparison forward. The store may be full of keys that other members have deleted, and one
     /// comparison may find only some of them, so the long interval applies only after a comparison that removed
     /// nothing.
@@ -61,32 +61,32 @@ fn want(key: &Key) -> Want {
 impl<P: Peer> KvState<P> {
     /// Whether this node has rejected writes because of its limits, and is still missing them.
     pub(crate) fn has_refused_keys(&self) -> bool {
-        self.partial.refused.iter().any(|range| !self.unseen(*range).is_empty())
+        self.partial.rejected.iter().any(|range| !self.unseen(*range).is_empty())
     }
 
     /// Records that a write was rejected because it exceeds a limit.
-    pub(in crate::kv) fn note_refusal(&mut self, now: Instant, Dot { writer, counter }: Dot<Identity>) {
+    pub(in crate::kv) fn record_rejection(&mut self, now: Instant, Dot { writer, counter }: Dot<Identity>) {
         let partial = &mut self.partial;
         partial.refused_at = now;
-        if let Some(range) = partial.refused.iter_mut().find(|range| range.0 == writer) {
+        if let Some(range) = partial.rejected.iter_mut().find(|range| range.0 == writer) {
             partial.is_unsaved |= counter > range.2;
             *range = (writer, range.1.min(counter), range.2.max(counter));
             return;
         }
-        match partial.refused.len() {
+        match partial.rejected.len() {
             0 => partial.compare_soon(now),
-            MAX_WRITERS => _ = partial.refused.remove(0),
+            MAX_WRITERS => _ = partial.rejected.remove(0),
             _ => (),
         }
         partial.is_unsaved = true;
-        partial.refused.push((writer, counter, counter));
+        partial.rejected.push((writer, counter, counter));
     }
 
     /// Clears the rejections once they no longer apply. `is_same` means that no other member is left, or that one has
     /// just sent an equal fingerprint. That alone is not proof, because the member may have rejected the same keys.
-    pub(in crate::kv) fn review_refusals(&mut self, now: Instant, is_same: bool) {
+    pub(in crate::kv) fn expire_rejections(&mut self, now: Instant, is_same: bool) {
         if !self.has_refused_keys() || is_same && now >= self.partial.refused_at + MAX_SILENCE {
-            self.partial.refused.clear();
+            self.partial.rejected.clear();
         }
     }
 

@@ -9,11 +9,11 @@ use core::time::Duration;
 
 use gossip_crdt::Dot;
 
-use super::arrival::{Frame, StreamedResponse};
+use super::streamed_response::{ResponseSection, StreamedResponse};
 use crate::config::TransportConfig;
 use crate::identity::Identity;
 #[cfg(feature = "broadcast")]
-use crate::kv::sending::spread::LONG_MESSAGE_LIFETIME;
+use crate::kv::sending::broadcast::LONG_MESSAGE_LIFETIME;
 use crate::kv::{Intent, KvState};
 use crate::lane::Lane;
 use crate::path::round_trip::TIMER_GRANULARITY;
@@ -115,11 +115,11 @@ pub(in crate::kv) struct Pull<P> {
     open: Option<OpenRequest<P>>,
     /// When the last request was sent.
     last: Instant,
-    arrival: Option<StreamedResponse>,
+    streamed_response: Option<StreamedResponse>,
     /// Number of consecutive requests that returned nothing new, up to [`MAX_DOUBLINGS`].
-    pub(in crate::kv) idle: u32,
+    pub(in crate::kv) fruitless_requests: u32,
     /// Number of consecutive requests without a response, up to [`MAX_TIMEOUT_DOUBLINGS`].
-    pub(in crate::kv) unheard: u32,
+    pub(in crate::kv) unanswered_requests: u32,
     /// Maximum number of pages in the next request. It doubles after a request that returns new writes, and resets to 1
     /// after an unanswered one.
     pages: u8,
@@ -148,9 +148,9 @@ impl<P: Peer> Pull<P> {
             next: None,
             open: None,
             last: now,
-            arrival: None,
-            idle: 0,
-            unheard: 0,
+            streamed_response: None,
+            fruitless_requests: 0,
+            unanswered_requests: 0,
             pages: 1,
             after: None,
             has_requested_priority: false,
@@ -170,13 +170,13 @@ impl<P: Peer> Pull<P> {
     }
 
     /// Whether the last few requests returned nothing new.
-    pub(in crate::kv) fn is_idle(&self) -> bool {
-        self.idle == MAX_DOUBLINGS
+    pub(in crate::kv) fn is_fruitless(&self) -> bool {
+        self.fruitless_requests == MAX_DOUBLINGS
     }
 
     /// Cancels requests to departed members. Cancelling the outstanding request also cancels the next one, which may
     /// have been deferred until its timeout.
-    pub(in crate::kv) fn give_up(&mut self, is_gone: &dyn Fn(&P) -> bool) {
+    pub(in crate::kv) fn cancel_departed(&mut self, is_gone: &dyn Fn(&P) -> bool) {
         let was_open = self.open.take_if(|open| is_gone(&open.with)).is_some();
         self.next.take_if(|next| was_open || is_gone(&next.with));
     }
@@ -189,13 +189,14 @@ impl<P: Peer> Pull<P> {
     /// Completes the outstanding request and updates the backoff. Returns whether the request returned new writes.
     fn close(&mut self) -> bool {
         let Some(open) = self.open.take() else { return false };
-        self.unheard = if open.is_answered { 0 } else { (self.unheard + 1).min(MAX_TIMEOUT_DOUBLINGS) };
+        self.unanswered_requests =
+            if open.is_answered { 0 } else { (self.unanswered_requests + 1).min(MAX_TIMEOUT_DOUBLINGS) };
         self.pages = if open.is_answered { self.pages } else { 1 };
         if open.new_ranges > 0 {
-            self.idle = 0;
+            self.fruitless_requests = 0;
             self.pages = (self.pages * 2).min(MAX_PAGES);
         } else if self.after.is_none() {
-            self.idle = (self.idle + 1).min(MAX_DOUBLINGS);
+            self.fruitless_requests = (self.fruitless_requests + 1).min(MAX_DOUBLINGS);
         }
         open.new_ranges > 0
     }
@@ -237,8 +238,11 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn on_differing_probe(&mut self, cx: &mut Cx<'_, P>, with: &P, fingerprint: u64) {
         if !self.is_pull_paced(cx.now) {
             self.on_fingerprint_mismatch(cx, with);
-        } else if self.pull.next.is_none() && !self.is_pull_paused(cx.now) && !self.stability.has_had(fingerprint) {
-            let at = cx.now + self.pull.pace(cx) + patience(cx, with);
+        } else if self.pull.next.is_none()
+            && !self.is_pull_paused(cx.now)
+            && !self.stability.had_fingerprint(fingerprint)
+        {
+            let at = cx.now + self.pull.pace(cx) + response_timeout(cx, with);
             self.pull.next = Some(NextRequest { with: with.clone(), at, reason: Reason::Steady(fingerprint) });
         }
     }
@@ -286,7 +290,7 @@ impl<P: Peer> KvState<P> {
 
     /// Returns the timeout for the first packet of a response.
     fn timeout_with_backoff(&self, cx: &Cx<'_, P>, with: &P) -> Duration {
-        packet_timeout(cx, with) * (1 << self.pull.unheard)
+        packet_timeout(cx, with) * (1 << self.pull.unanswered_requests)
     }
 
     /// Retries the outstanding request if packets were lost. Otherwise, every loss would stall a long transfer until
@@ -294,7 +298,7 @@ impl<P: Peer> KvState<P> {
     fn repeat_if_lost(&mut self, now: Instant) {
         let Some(open) = self.pull.open.as_mut().filter(|open| open.until <= now) else { return };
         let is_lost = open.expected.take().is_some_and(|expected| match expected {
-            Expected::Answer => !open.is_answered && self.pull.unheard < MAX_TIMEOUT_DOUBLINGS,
+            Expected::Answer => !open.is_answered && self.pull.unanswered_requests < MAX_TIMEOUT_DOUBLINGS,
             Expected::Part(write) => !self.context.contains(&write),
         });
         if is_lost {
@@ -316,9 +320,9 @@ impl<P: Peer> KvState<P> {
         let had_updates = self.pull.close();
         let pace = self.pull.pace(cx);
         let wait = match reason {
-            Reason::Steady(fingerprint) if self.stability.has_had(fingerprint) => return,
+            Reason::Steady(fingerprint) if self.stability.had_fingerprint(fingerprint) => return,
             Reason::Updates if self.is_pull_paused(cx.now) => return,
-            Reason::Summary | Reason::Steady(_) => pace * (1 << self.pull.idle),
+            Reason::Summary | Reason::Steady(_) => pace * (1 << self.pull.fruitless_requests),
             Reason::Gap(writer) if self.context.has_gap(writer) => pace,
             Reason::Page if !had_updates => Duration::ZERO,
             Reason::More | Reason::Updates => Duration::ZERO,
@@ -356,21 +360,30 @@ impl<P: Peer> KvState<P> {
         if self.yields_to_broadcast(cx, with) {
             return true;
         }
-        let is_answer_arriving = self.pull.arrival.is_some_and(|arrival| arrival.is_active(cx));
-        !self.pull.is_leaving && (is_answer_arriving || self.fetching.has_backlog())
+        let is_answer_arriving =
+            self.pull.streamed_response.is_some_and(|streamed_response| streamed_response.is_active(cx));
+        !self.pull.is_leaving && (is_answer_arriving || self.downloads.has_backlog())
     }
 
     /// Tracks the progress of a streamed response.
-    pub(in crate::kv) fn note_frame(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, frame: Frame) {
+    pub(in crate::kv) fn on_response_frame(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        frame: ResponseSection,
+    ) {
         let Some(row) = from.row.filter(|_| from.lane == Lane::Stream && from.is_known()) else { return };
-        self.pull.arrival.take_if(|arrival| !arrival.is_active(cx) || arrival.source == row && frame == Frame::End);
-        let bytes = if let Frame::Writes(bytes) = frame { bytes } else { 0 };
+        self.pull.streamed_response.take_if(|streamed_response| {
+            !streamed_response.is_active(cx) || streamed_response.source == row && frame == ResponseSection::End
+        });
+        let bytes = if let ResponseSection::Writes(bytes) = frame { bytes } else { 0 };
         // Older versions send no opening frame, so a long frame also starts the tracking.
-        if frame == Frame::Opening || bytes > TransportConfig::FRAME / 2 {
-            self.pull.arrival.get_or_insert(StreamedResponse::new(row, cx.now));
+        if frame == ResponseSection::Opening || bytes > TransportConfig::FRAME / 2 {
+            self.pull.streamed_response.get_or_insert(StreamedResponse::new(row, cx.now));
         }
-        if let Some(arrival) = self.pull.arrival.as_mut().filter(|_| frame != Frame::End) {
-            arrival.on_progress(cx, bytes);
+        if let Some(streamed_response) = self.pull.streamed_response.as_mut().filter(|_| frame != ResponseSection::End)
+        {
+            streamed_response.on_progress(cx, bytes);
         }
     }
 
@@ -438,7 +451,7 @@ impl<P: Peer> KvState<P> {
 
     /// Handles a page from another member. If this node has queried that member, any writes will follow the page
     /// directly, so the timeout drops its backoff, which can reach a minute after a period of high latency.
-    pub(in crate::kv) fn note_page(&mut self, cx: &Cx<'_, P>, from: &P) {
+    pub(in crate::kv) fn record_page(&mut self, cx: &Cx<'_, P>, from: &P) {
         let until = cx.now + packet_timeout(cx, from);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) {
             open.is_answered = true;
@@ -455,7 +468,7 @@ impl<P: Peer> KvState<P> {
         // After an overload, the timeout can be several seconds. A speculative request must not block this one for that
         // long.
         let may_come = |open: &OpenRequest<P>| {
-            open.is_answered || open.expects_writes || cx.now < self.pull.last + patience(cx, &open.with) * 2
+            open.is_answered || open.expects_writes || cx.now < self.pull.last + response_timeout(cx, &open.with) * 2
         };
         if self.pull.open.as_ref().is_some_and(|open| open.until > cx.now && may_come(open)) {
             return self.on_fingerprint_mismatch(cx, from.addr);
@@ -517,11 +530,11 @@ fn packet_time<P: Peer>(cx: &Cx<'_, P>, from: &P) -> Duration {
 
 /// Returns the timeout for a response that fills a datagram.
 pub(in crate::kv) fn packet_timeout<P: Peer>(cx: &Cx<'_, P>, from: &P) -> Duration {
-    patience(cx, from) + packet_time(cx, from)
+    response_timeout(cx, from) + packet_time(cx, from)
 }
 
 /// Returns the timeout for a short response.
-pub(in crate::kv) fn patience<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
+pub(in crate::kv) fn response_timeout<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
     cx.table.find_addr(of).map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row))
 }
 
@@ -529,5 +542,5 @@ pub(in crate::kv) fn patience<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
 pub(in crate::kv) fn reordering_window<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
     let row = cx.table.find_addr(of);
     let round_trip = row.map_or_else(|| cx.table.typical_round_trip(), |row| cx.table.round_trip(row));
-    patience(cx, of).saturating_sub(round_trip)
+    response_timeout(cx, of).saturating_sub(round_trip)
 }

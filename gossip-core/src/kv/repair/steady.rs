@@ -23,15 +23,15 @@ pub(in crate::kv) struct SteadyWrites {
 }
 
 impl SteadyWrites {
-    pub(in crate::kv) fn note_push(&mut self, now: Instant) {
+    pub(in crate::kv) fn record_push(&mut self, now: Instant) {
         self.until = now + QUIET_TIME;
     }
 
-    pub(super) fn note_joiner(&mut self, now: Instant) {
+    pub(super) fn record_joiner(&mut self, now: Instant) {
         self.joining_until = now + QUIET_TIME;
     }
 
-    pub(super) fn note_page(&mut self, now: Instant, bytes: usize) {
+    pub(super) fn record_page(&mut self, now: Instant, bytes: usize) {
         if self.is_active(now) {
             self.paused_until = (self.paused_until.max(now) + PAUSE_PER_BYTE * bytes as u32).min(now + MAX_PAUSE);
         }

@@ -24,13 +24,13 @@ use crate::wire::kv::{ContextPage, Entry, Previous, Seen, State};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
 /// Maximum number of datagrams in the response to a page. `FRAMES_PER_PAGE` is the equivalent for frames, the first of
-/// which is empty (see [`super::arrival`]).
+/// which is empty (see [`super::streamed_response`]).
 pub(in crate::kv) const PACKETS_PER_PAGE: u8 = 12;
 const FRAMES_PER_PAGE: u8 = 5;
 /// Maximum number of versions in a small difference. Roughly this many fit in the datagrams of one response.
 const MANY_VERSIONS: u64 = 64;
 /// Maximum number of bytes that a page spends on one writer's ranges after a gap.
-pub(in crate::kv) const MAX_BEYOND: usize = 96;
+pub(in crate::kv) const MAX_GAP_BYTES: usize = 96;
 /// Number of differing pages after which the keys are also compared.
 const PAGES_PER_COMPARISON: u32 = 16;
 /// Maximum number of ranges in the response to a page.
@@ -86,7 +86,7 @@ impl<P: Peer> KvState<P> {
                 #[cfg(feature = "values")]
                 let runs = &missing(runs, unreadable.of(writer).iter().copied());
                 let through = runs.first().filter(|run| run.0 == 1).map_or(0, |run| run.1);
-                let beyond = encode_beyond(runs, through, MAX_BEYOND);
+                let beyond = encode_beyond(runs, through, MAX_GAP_BYTES);
                 Seen::new(*writer, through, &beyond).write(w)?;
                 last = writers.next().map(|(writer, _)| writer);
                 Ok(true)
@@ -102,7 +102,7 @@ impl<P: Peer> KvState<P> {
             Ok(())
         });
         drop(writers);
-        self.steady_writes.note_page(cx.now, packet.len());
+        self.steady_writes.record_page(cx.now, packet.len());
         if let Some(last) = last.filter(|_| is_truncated && written.is_ok() && span.through.is_none()) {
             self.on_truncated_page(cx, to, last, reply);
         }
@@ -110,8 +110,8 @@ impl<P: Peer> KvState<P> {
 
     #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(in crate::kv) fn handle_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
-        self.note_page(cx, from.addr);
-        self.note_inquired_page(cx, from.addr, &page);
+        self.record_page(cx, from.addr);
+        self.record_inquired_page(cx, from.addr, &page);
         if page.fingerprints.1 == self.store.fingerprint_of_all() {
             self.merge_context(cx, from, page);
             return;
@@ -170,9 +170,9 @@ impl<P: Peer> KvState<P> {
         self.inspect_page(cx, from, page);
         self.repair_partial_view(cx, from, lacking);
         if lacking == 0 && ranges.is_empty() && page.after.is_none() && !page.cut {
-            self.stability.has_all(from.sender);
+            self.stability.record_in_sync(from.sender);
         } else if lacking <= MANY_VERSIONS || self.has_refused_keys() {
-            self.stability.has_page(from.sender, &page);
+            self.stability.record_context_page(from.sender, &page);
         }
         if !ranges.is_empty() {
             self.answer_page(cx, from, page, ranges, more);
@@ -231,7 +231,7 @@ impl<P: Peer> KvState<P> {
         for seen in page.writers.iter() {
             let last = seen.runs().last().map_or(0, |run| run.1);
             self.check_identity_conflict(cx, seen.writer, last);
-            self.awaiting.receive(cx, from.sender.id, &seen);
+            self.pending_acks.receive(cx, from.sender.id, &seen);
         }
     }
 
@@ -252,7 +252,7 @@ impl<P: Peer> KvState<P> {
             }
         }
         if page.fingerprints.0 == self.context.fingerprint() {
-            self.stability.has_all(from.sender);
+            self.stability.record_in_sync(from.sender);
         } else if !page.reply {
             let through = page.writers.iter().last().filter(|_| page.cut).map(|seen| seen.writer);
             self.send_context(cx, from.addr.clone(), Span { after: page.after, through }, true);
@@ -370,7 +370,7 @@ impl<P: Peer> KvState<P> {
             let mut previous = Previous::new(first - 1);
             let mut plain_through = first - 1;
             if cfg!(feature = "fast") {
-                let mut plain = self.store.written_plainly(writer, first, last);
+                let mut plain = self.store.written_plain(writer, first, last);
                 section.items(|list| {
                     let Some(entry) = plain.next() else { return Ok(false) };
                     previous.write(&entry, list)?;

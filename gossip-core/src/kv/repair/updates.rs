@@ -63,7 +63,7 @@ impl<P: Peer> KvState<P> {
             return Ok(None);
         };
         self.expire(cx);
-        let known = self.store.view_unless_hidden(&key_of(entry)).unwrap_or_default();
+        let known = self.store.view_unless_expired(&key_of(entry)).unwrap_or_default();
         if let Some(item) = change.complete(&known) {
             return Ok(finish_decoded_item(entry, item, cx.now));
         }

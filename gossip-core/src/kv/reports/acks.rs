@@ -111,7 +111,7 @@ struct Asked {
 
 /// The writes whose acknowledgements are awaited.
 #[derive(Debug, Default)]
-pub(crate) struct Awaiting {
+pub(crate) struct PendingAcks {
     writes: BTreeMap<Version, Write>,
     /// Members whose acknowledgement is awaited.
     members: BTreeMap<NodeId, Asked>,
@@ -121,7 +121,7 @@ pub(crate) struct Awaiting {
     pace: (usize, Instant),
 }
 
-impl Awaiting {
+impl PendingAcks {
     pub(in crate::kv) fn len(&self) -> usize {
         self.writes.len()
     }
@@ -284,7 +284,7 @@ impl<P: Peer> KvMut<'_, P> {
         let wanted = self.wanted(quorum)?;
         self.forget_acks(version);
         self.check_awaited()?;
-        self.state.awaiting.add(&mut self.cx, version, wanted);
+        self.state.pending_acks.add(&mut self.cx, version, wanted);
         Ok(())
     }
 
@@ -308,26 +308,26 @@ impl<P: Peer> KvMut<'_, P> {
 
     fn check_awaited(&self) -> Result<(), KvError> {
         let max = self.cx.config.kv.max_awaited;
-        if self.state.awaiting.len() >= max { Err(KvError::TooManyAwaited { max }) } else { Ok(()) }
+        if self.state.pending_acks.len() >= max { Err(KvError::TooManyAwaited { max }) } else { Ok(()) }
     }
 
     /// Stops waiting for acknowledgements of a write, and discards those received so far.
     pub fn forget_acks(&mut self, version: Version) {
-        self.state.awaiting.forget(version);
+        self.state.pending_acks.forget(version);
     }
 }
 
 impl<P: Peer> KvState<P> {
-    pub(in crate::kv) fn ask_if_due(&mut self, cx: &mut Cx<'_, P>) {
-        if self.awaiting.poll_timeout().is_none_or(|at| at > cx.now) {
+    pub(in crate::kv) fn request_acks_if_due(&mut self, cx: &mut Cx<'_, P>) {
+        if self.pending_acks.poll_timeout().is_none_or(|at| at > cx.now) {
             return;
         }
-        if self.awaiting.pace.1 <= cx.now {
-            self.awaiting.pace = (MAX_REQUESTS_PER_INTERVAL, cx.now + cx.config.kv.push_interval);
+        if self.pending_acks.pace.1 <= cx.now {
+            self.pending_acks.pace = (MAX_REQUESTS_PER_INTERVAL, cx.now + cx.config.kv.push_interval);
         }
-        while self.awaiting.pace.0 > 0 {
-            let Some(id) = self.awaiting.next(cx) else { break };
-            self.awaiting.pace.0 -= 1;
+        while self.pending_acks.pace.0 > 0 {
+            let Some(id) = self.pending_acks.next(cx) else { break };
+            self.pending_acks.pace.0 -= 1;
             // Skip members that are down, but keep them scheduled in case they return.
             if let Some(row) = cx.table.find(id).filter(|row| cx.table.row(*row).status.is_live()) {
                 let to = Target::member(cx.table, row);
@@ -337,8 +337,8 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Encodes a receipt request, followed by as many of the awaited writes as fit.
-    pub(in crate::kv) fn write_question(&self, cx: &Cx<'_, P>, member: NodeId, packet: &mut Writer<'_>) {
-        let mut lacking = self.awaiting.lacking(member).peekable();
+    pub(in crate::kv) fn write_ack_request(&self, cx: &Cx<'_, P>, member: NodeId, packet: &mut Writer<'_>) {
+        let mut lacking = self.pending_acks.lacking(member).peekable();
         let Some(writer) = lacking.peek().map(Version::writer) else { return };
         if packet.section(tag::KV_RECEIPT, |w| Receipt::Question(writer).write(w)).is_err() {
             return;
@@ -356,13 +356,13 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn handle_receipt(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, seen: &Seen<'_>) {
         let member = from.sender.id;
         self.check_identity_conflict(cx, seen.writer, seen.runs().last().map_or(0, |run| run.1));
-        self.awaiting.receive(cx, member, seen);
-        let Some(asked) = self.awaiting.members.get_mut(&member) else { return };
+        self.pending_acks.receive(cx, member, seen);
+        let Some(asked) = self.pending_acks.members.get_mut(&member) else { return };
         if !core::mem::take(&mut asked.open) {
             return;
         }
         let mut ranges: SmallVec<[Range; 2]> = SmallVec::new();
-        for version in self.awaiting.lacking(member) {
+        for version in self.pending_acks.lacking(member) {
             let (writer, counter) = (version.writer(), version.counter);
             let full = ranges.len() == MAX_RANGES;
             match ranges.last_mut() {
@@ -374,7 +374,7 @@ impl<P: Peer> KvState<P> {
         if !ranges.is_empty() {
             let intent = Intent::Delta(DeltaIntent { ranges, packets: PACKETS_PER_PAGE, more: false });
             self.intents.push(cx.stats, Target::to(from.addr.clone()), intent);
-            self.awaiting.ask_at(member, cx.now + response_timeout(cx, member), 0);
+            self.pending_acks.ask_at(member, cx.now + response_timeout(cx, member), 0);
         }
     }
 }

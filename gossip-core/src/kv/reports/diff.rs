@@ -20,7 +20,7 @@ use crate::kv::data::key::Key;
 use crate::kv::data::store::Store;
 use crate::kv::large::parts::sibling;
 use crate::kv::repair::compare::{Intent, MAX_STATES, Role, Running};
-use crate::kv::repair::pull::{patience, reordering_window};
+use crate::kv::repair::pull::{reordering_window, response_timeout};
 use crate::kv::{KvError, KvMut, KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -110,9 +110,9 @@ impl Report {
     fn find(&mut self, store: &Store, found: &Found) {
         let index = store.index();
         for slot in index.ours(found) {
-            let Some((key, held)) = index.key(slot).zip(store.at(slot)) else { continue };
+            let Some((key, stored)) = index.key(slot).zip(store.at(slot)) else { continue };
             if let Some(noted) = self.place(key).filter(|noted| noted.here.is_empty() && noted.there.is_empty()) {
-                noted.here = versions(&held.heads());
+                noted.here = versions(&stored.heads());
             }
             if self.ours.len() < MAX_STATES {
                 self.ours.push(slot);
@@ -225,7 +225,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Adds a message sent to a member to the report's traffic.
-    pub(in crate::kv) fn note_sent(&mut self, to: &P, part: Role, bytes: usize) {
+    pub(in crate::kv) fn record_sent(&mut self, to: &P, part: Role, bytes: usize) {
         let Some(report) = self.comparison.report(to).filter(|_| bytes > 0) else { return };
         match part {
             Role::Question => report.comparison.send(bytes),
@@ -235,7 +235,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Adds a response of `bytes` bytes to the report's traffic, and records the differences that it revealed.
-    pub(in crate::kv) fn note_answer(running: &mut Running<P>, store: &Store, bytes: usize, found: &[Found]) {
+    pub(in crate::kv) fn record_answer(running: &mut Running<P>, store: &Store, bytes: usize, found: &[Found]) {
         let Some(report) = &mut running.report else { return };
         report.comparison.receive(bytes);
         found.iter().for_each(|found| report.find(store, found));
@@ -247,7 +247,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Adds `bytes` bytes of entries received from a member to the report's traffic.
-    pub(in crate::kv) fn note_received(&mut self, from: &P, bytes: usize) {
+    pub(in crate::kv) fn record_received(&mut self, from: &P, bytes: usize) {
         if let Some(report) = self.comparison.report(from) {
             report.exchange.receive(bytes);
         }
@@ -257,12 +257,12 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn record_remote_state(&mut self, cx: &Cx<'_, P>, from: &P, key: &Key, item: &Item) {
         let Some(running) = self.comparison.running.as_mut().filter(|running| running.with == *from) else { return };
         let Some(report) = &mut running.report else { return };
-        running.due = cx.now + patience(cx, from);
+        running.due = cx.now + response_timeout(cx, from);
         report.round.tries = 0;
         if !item.is_visible() {
             return;
         }
-        let here = self.store.get(key).filter(|held| held.is_visible()).map(|held| versions(&held.heads()));
+        let here = self.store.get(key).filter(|stored| stored.is_visible()).map(|stored| versions(&stored.heads()));
         let theirs = versions(item.heads());
         let round = report.round.number;
         let Some(noted) = report.place(key) else { return };
@@ -277,7 +277,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Records that the other member announced a large key with this write.
-    pub(in crate::kv) fn note_announced(&mut self, from: &P, dot: Dot<Identity>) {
+    pub(in crate::kv) fn record_announced(&mut self, from: &P, dot: Dot<Identity>) {
         if let Some(report) = self.comparison.report(from).filter(|report| report.announced.len() < MAX_STATES) {
             report.announced.insert(dot);
         }
@@ -288,7 +288,7 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn end_diff_if_named(&mut self, cx: &mut Cx<'_, P>) {
         let Some(running) = &mut self.comparison.running else { return };
         let Some(report) = &mut running.report else { return };
-        let fetches = self.fetching.wants(|dot| report.announced.contains(dot));
+        let fetches = self.downloads.wants(|dot| report.announced.contains(dot));
         if fetches || report.is_sent || !report.round.is_naming || !report.round.has_all_names() {
             return;
         }
@@ -321,7 +321,7 @@ impl<P: Peer> KvState<P> {
         }
         report.round.tries += 1;
         let to = running.with.clone();
-        running.due = cx.now + backoff(patience(cx, &to), report.round.tries, TRIES);
+        running.due = cx.now + backoff(response_timeout(cx, &to), report.round.tries, TRIES);
         if report.round.tries <= TRIES && report.round.named < report.round.expected.max(1) {
             let wants = report.round.wants.clone();
             return self.send(cx, to, Intent::Wants(wants));

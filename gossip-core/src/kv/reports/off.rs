@@ -21,9 +21,9 @@ pub(in crate::kv) enum Report {}
 
 /// Always empty.
 #[derive(Debug, Default)]
-pub(in crate::kv) struct Awaiting(());
+pub(in crate::kv) struct PendingAcks(());
 
-impl Awaiting {
+impl PendingAcks {
     pub(in crate::kv) fn has(&self, _: &Dot<Identity>) -> bool {
         false
     }
@@ -38,21 +38,21 @@ impl Awaiting {
 }
 
 impl<P: Peer> KvState<P> {
-    pub(in crate::kv) fn ask_if_due(&mut self, _: &mut Cx<'_, P>) {}
+    pub(in crate::kv) fn request_acks_if_due(&mut self, _: &mut Cx<'_, P>) {}
 
     pub(in crate::kv) fn handle_receipt(&mut self, _: &mut Cx<'_, P>, _: &Source<'_, P>, _: &Seen<'_>) {}
 
     pub(in crate::kv) fn diff_if_due(&mut self, _: &mut Cx<'_, P>) {}
 
-    pub(in crate::kv) fn note_sent(&mut self, _: &P, _: Role, _: usize) {}
+    pub(in crate::kv) fn record_sent(&mut self, _: &P, _: Role, _: usize) {}
 
-    pub(in crate::kv) fn note_answer(_: &mut Running<P>, _: &Store, _: usize, _: &[Found]) {}
+    pub(in crate::kv) fn record_answer(_: &mut Running<P>, _: &Store, _: usize, _: &[Found]) {}
 
-    pub(in crate::kv) fn note_received(&mut self, _: &P, _: usize) {}
+    pub(in crate::kv) fn record_received(&mut self, _: &P, _: usize) {}
 
     pub(in crate::kv) fn record_remote_state(&mut self, _: &Cx<'_, P>, _: &P, _: &Key, _: &Item) {}
 
-    pub(in crate::kv) fn note_announced(&mut self, _: &P, _: Dot<Identity>) {}
+    pub(in crate::kv) fn record_announced(&mut self, _: &P, _: Dot<Identity>) {}
 
     pub(in crate::kv) fn end_diff_if_named(&mut self, _: &mut Cx<'_, P>) {}
 

@@ -15,7 +15,7 @@ pub(super) struct Filter {
 
 impl Filter {
     /// Creates a filter with capacity for `hashes` hashes, plus 25% headroom.
-    pub(super) fn with_room(hashes: usize) -> Self {
+    pub(super) fn with_capacity(hashes: usize) -> Self {
         Self { words: alloc::vec![0; (hashes + hashes / 4) / HASHES_PER_WORD + 1], len: 0 }
     }
 

@@ -11,13 +11,13 @@ use gossip_crdt::{Census, Codec as _, Dot, Retirement};
 
 use gossip_collections::sort;
 
-use super::roll_call::RESTART_TIME;
-use super::upkeep::{MAX_WRITES, is_gone, room};
-use super::{HORIZON, Watched, max_ledger_bytes};
+use super::schedule::{MAX_WRITES, has_departed, writer_slots};
+use super::version_check::RESTART_TIME;
+use super::{HORIZON, TrackedKey, max_ledger_bytes};
 use crate::identity::Identity;
-use crate::kv::data::item::{Held, Item};
+use crate::kv::data::item::{Item, StoredItem};
 use crate::kv::data::key::Key;
-use crate::kv::data::lifetime::is_hidden;
+use crate::kv::data::lifetime::is_expired_entry;
 use crate::kv::{KvMut, KvState, Scope, WriteOptions};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -27,7 +27,7 @@ const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// The mean delay between successive members' turns to rewrite a ledger.
 const TURN_PER_MEMBER: Duration = Duration::from_secs(10);
 /// Maximum number of writers whose keys are examined in one scan.
-const MAX_SEARCHED: usize = 64;
+const MAX_SCANNED: usize = 64;
 /// No ledger is written for a key that expires within this time, because other members may have dropped it already.
 const MIN_LIFETIME: Duration = Duration::from_secs(10);
 
@@ -37,9 +37,9 @@ fn max_value<P>(cx: &Cx<'_, P>) -> usize {
 
 /// Whether a key is close to exceeding `kv.max_value`. Until it has a ledger, its size is calculated as older
 /// members calculate it.
-fn is_tight<P>(cx: &Cx<'_, P>, watched: &Watched) -> bool {
-    let uncounted = if watched.ledger_bytes > 0 { watched.start_bytes } else { 0 };
-    watched.value_bytes - uncounted > max_value(cx) / 4 * 3
+fn is_near_size_limit<P>(cx: &Cx<'_, P>, tracked: &TrackedKey) -> bool {
+    let uncounted = if tracked.ledger_bytes > 0 { tracked.start_bytes } else { 0 };
+    tracked.value_bytes - uncounted > max_value(cx) / 4 * 3
 }
 
 /// Returns the size of departed writers' totals that justifies rewriting the whole ledger.
@@ -64,71 +64,71 @@ impl<P: Peer> KvState<P> {
     /// free that space.
     pub(in crate::kv) fn reserve_bytes(&self, cx: &Cx<'_, P>, item: &Item) -> usize {
         let me = self.writer_identity(*cx.me);
-        let gone = item.content().census(&me, &|writer| is_gone(cx, me, *writer));
-        let expects_ledger = gone.ledger_bytes == 0 && self.retiring.roll_call.older.is_none();
+        let gone = item.content().census(&me, &|writer| has_departed(cx, me, *writer));
+        let expects_ledger = gone.ledger_bytes == 0 && self.retirement.version_check.legacy_member.is_none();
         if expects_ledger { gone.selected_bytes.min(max_value(cx) / 3) } else { 0 }
     }
 
     /// Whether a key is waiting for its first ledger, which may free writer slots in the causal context.
-    pub(in crate::kv) fn expects_places(&self) -> bool {
-        let is_waiting = |watched: &Watched| watched.ledger_bytes == 0 && watched.is_open;
-        self.retiring.roll_call.older.is_none() && self.retiring.watched.values().any(is_waiting)
+    pub(in crate::kv) fn expects_free_slots(&self) -> bool {
+        let is_waiting = |tracked: &TrackedKey| tracked.ledger_bytes == 0 && tracked.is_compactable;
+        self.retirement.version_check.legacy_member.is_none() && self.retirement.tracked.values().any(is_waiting)
     }
 
     /// Starts, updates or stops tracking a changed key as a candidate for compaction. If the key shows that this node's
     /// writer has been retired, switches to a new writer identity.
-    pub(in crate::kv) fn watch_totals(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
+    pub(in crate::kv) fn track_totals(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
         let census = self.census(cx, item);
         if census.is_writer_retired {
             self.salts.advance();
         }
-        self.retiring.has_had_ledger |= census.ledger_bytes > 0;
-        if census.ledger_bytes == 0 && census.selected_bytes < batch_bytes(cx) || is_hidden(item, cx.now) {
-            self.retiring.watched.remove(key);
+        self.retirement.has_had_ledger |= census.ledger_bytes > 0;
+        if census.ledger_bytes == 0 && census.selected_bytes < batch_bytes(cx) || is_expired_entry(item, cx.now) {
+            self.retirement.tracked.remove(key);
             return;
         }
-        self.watch(cx, key, item, &census);
+        self.track(cx, key, item, &census);
     }
 
     /// Scans the next few departed writers, and starts tracking every key that holds one of their totals, regardless of
     /// its size.
-    pub(super) fn watch_small_totals(&mut self, cx: &Cx<'_, P>) {
+    pub(super) fn track_small_totals(&mut self, cx: &Cx<'_, P>) {
         let me = self.writer_identity(*cx.me);
         let mut found = Vec::new();
-        let writers = self.context.writers_after(self.retiring.searched.take()).map(|(writer, _)| writer);
-        for (index, writer) in writers.enumerate().filter(|(_, writer)| is_gone(cx, me, *writer)) {
+        let writers = self.context.writers_after(self.retirement.scan_cursor.take()).map(|(writer, _)| writer);
+        for (index, writer) in writers.enumerate().filter(|(_, writer)| has_departed(cx, me, *writer)) {
             let written = self.store.written(writer, 1, u64::MAX).take(MAX_WRITES);
-            let new =
-                written.filter(|(_, key, item)| !self.retiring.watched.contains_key(*key) && item.as_plain().is_none());
+            let new = written
+                .filter(|(_, key, item)| !self.retirement.tracked.contains_key(*key) && item.as_plain().is_none());
             found.extend(new.map(|(_, key, item)| (key.clone(), item.into_owned())));
-            if found.len() >= MAX_WRITES || index >= MAX_SEARCHED {
-                self.retiring.searched = Some(writer);
+            if found.len() >= MAX_WRITES || index >= MAX_SCANNED {
+                self.retirement.scan_cursor = Some(writer);
                 break;
             }
         }
         for (key, item) in found {
             let census = self.census(cx, &item);
             if census.selected_bytes > 0 {
-                self.watch(cx, &key, &item, &census);
+                self.track(cx, &key, &item, &census);
             }
         }
     }
 
-    fn watch(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item, census: &Census) {
-        let unchanged = self.retiring.watched.get(key).filter(|watched| watched.revision == census.revision);
-        let mut watched = Watched {
+    fn track(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item, census: &Census) {
+        let unchanged = self.retirement.tracked.get(key).filter(|tracked| tracked.revision == census.revision);
+        let mut tracked = TrackedKey {
             revision: census.revision,
-            since: unchanged.filter(|_| census.ledger_bytes > 0).map_or(cx.now, |watched| watched.since),
+            since: unchanged.filter(|_| census.ledger_bytes > 0).map_or(cx.now, |tracked| tracked.since),
             ledger_bytes: census.ledger_bytes,
-            is_open: census.selected_bytes > 0 || census.has_siblings,
+            is_compactable: census.selected_bytes > 0 || census.has_siblings,
             value_bytes: item.content().size() - census.ledger_bytes,
             start_bytes: census.start_bytes,
             reserve_bytes: 0,
         };
-        if is_tight(cx, &watched) {
-            watched.reserve_bytes = self.reserve_bytes(cx, item);
+        if is_near_size_limit(cx, &tracked) {
+            tracked.reserve_bytes = self.reserve_bytes(cx, item);
         }
-        self.retiring.watched.insert(key.clone(), watched);
+        self.retirement.tracked.insert(key.clone(), tracked);
     }
 
     /// Checks how a merge has affected a key's counter totals. Switches to a new writer identity if one of this node's
@@ -149,17 +149,17 @@ impl<P: Peer> KvState<P> {
 
         let before = self.census(cx, before);
         let had_totals = before.selected_bytes + before.ledger_bytes > 0;
-        if had_totals && self.census(cx, after).folded_until > before.age && self.retiring.known_record.is_some() {
-            self.retiring.missed_horizon_at = Some(cx.now);
+        if had_totals && self.census(cx, after).folded_until > before.age && self.retirement.known_record.is_some() {
+            self.retirement.missed_horizon_at = Some(cx.now);
         }
     }
 
     /// Whether this node should write the key's ledger now. A ledger may take seconds to propagate, so each member uses
     /// a randomised threshold to avoid many members writing the same one.
-    fn is_ledger_due(&self, cx: &Cx<'_, P>, watched: &Watched, census: &Census) -> bool {
-        let draw = u32::from(self.salts.first.wrapping_mul(watched.revision as u16 | 1));
+    fn is_ledger_due(&self, cx: &Cx<'_, P>, tracked: &TrackedKey, census: &Census) -> bool {
+        let draw = u32::from(self.salts.first.wrapping_mul(tracked.revision as u16 | 1));
         let turn = TURN_PER_MEMBER * cx.table.live().len() as u32 * draw / (1 << 16);
-        let waited = cx.now.since(watched.since);
+        let waited = cx.now.since(tracked.since);
         // Only the live member with the lowest id merges concurrent ledgers. If two members did, they would keep
         // creating new conflicts.
         let is_first = || cx.table.rows().all(|row| !row.status.is_live() || row.member.id >= cx.me.id);
@@ -170,30 +170,31 @@ impl<P: Peer> KvState<P> {
             return waited >= FULL_INTERVAL + turn;
         }
         // When writer slots are scarce, even a single total justifies rewriting a small ledger.
-        if self.is_crowded(cx) && census.selected_bytes > census.ledger_bytes / 64 {
+        if self.is_low_on_writer_slots(cx) && census.selected_bytes > census.ledger_bytes / 64 {
             return true;
         }
 
         // A ledger's age advances by the time for which its writer has known it, so recently started members wait
         // longest.
-        let is_new_member = watched.since < self.retiring.started_at + RESTART_TIME;
+        let is_new_member = tracked.since < self.retirement.started_at + RESTART_TIME;
         let half = batch_bytes(cx) / 2;
         let margin = half * usize::from(is_new_member) + ((half * draw as usize) >> 16);
-        census.selected_bytes >= batch_bytes(cx) + if is_tight(cx, watched) { 0 } else { margin }
+        census.selected_bytes >= batch_bytes(cx) + if is_near_size_limit(cx, tracked) { 0 } else { margin }
     }
 
     /// Returns the next key whose ledgers are due to be written.
-    pub(super) fn next_ledger(&self, cx: &Cx<'_, P>) -> Option<(&Key, &Watched)> {
+    pub(super) fn next_ledger(&self, cx: &Cx<'_, P>) -> Option<(&Key, &TrackedKey)> {
         let me = self.writer_identity(*cx.me);
-        let needs_places = self.is_crowded(cx) && self.context.writers() + self.context.records.writers() >= room(cx);
+        let needs_slots = self.is_low_on_writer_slots(cx)
+            && self.context.writers() + self.context.records.writers() >= writer_slots(cx);
         let may_have_ledger =
-            |watched: &Watched| watched.ledger_bytes > 0 || watched.value_bytes > max_value(cx) || needs_places;
-        self.retiring.watched.iter().filter(|(_, watched)| watched.is_open && may_have_ledger(watched)).find(
-            |(key, watched)| {
+            |tracked: &TrackedKey| tracked.ledger_bytes > 0 || tracked.value_bytes > max_value(cx) || needs_slots;
+        self.retirement.tracked.iter().filter(|(_, tracked)| tracked.is_compactable && may_have_ledger(tracked)).find(
+            |(key, tracked)| {
                 let may_write = !matches!(key.scope(), Scope::Own(owner) if owner != me.id);
-                let Some(Held::Rich(item)) = self.store.get(key).filter(|_| may_write) else { return false };
-                let census = item.content().census(&me, &|writer| is_gone(cx, me, *writer));
-                self.is_ledger_due(cx, watched, &census) && item.expires.is_none_or(|at| at > cx.now + MIN_LIFETIME)
+                let Some(StoredItem::Rich(item)) = self.store.get(key).filter(|_| may_write) else { return false };
+                let census = item.content().census(&me, &|writer| has_departed(cx, me, *writer));
+                self.is_ledger_due(cx, tracked, &census) && item.expires.is_none_or(|at| at > cx.now + MIN_LIFETIME)
             },
         )
     }
@@ -202,28 +203,28 @@ impl<P: Peer> KvState<P> {
 impl<P: Peer> KvMut<'_, P> {
     pub(super) fn write_ledgers(&mut self) {
         for _ in 0..MAX_WRITES {
-            let Some((key, watched)) = self.state.next_ledger(&self.cx) else { return };
+            let Some((key, tracked)) = self.state.next_ledger(&self.cx) else { return };
             let key = key.clone();
             let item = self.state.store.open(&key).unwrap_or_default();
-            let is_full = watched.ledger_bytes >= max_ledger_bytes(self.cx.config);
+            let is_full = tracked.ledger_bytes >= max_ledger_bytes(self.cx.config);
 
             let me = self.state.writer_identity(*self.cx.me);
             let mut present = item.dots();
-            present.retain(|dot| !is_gone(&self.cx, me, dot.writer));
+            present.retain(|dot| !has_departed(&self.cx, me, dot.writer));
             sort(&mut present);
             // The entries of a small ledger are never folded together, so it stays exact however long a member is
             // absent.
-            let may_fold = is_full || watched.ledger_bytes > max_value(&self.cx) / 2;
+            let may_fold = is_full || tracked.ledger_bytes > max_value(&self.cx) / 2;
             let terms = Retirement {
                 is_gone: &|writer| !is_full && present.binary_search_by_key(writer, |dot| dot.writer).is_err(),
-                elapsed: if watched.ledger_bytes > 0 { self.cx.now.since(watched.since).as_secs() } else { 0 },
+                elapsed: if tracked.ledger_bytes > 0 { self.cx.now.since(tracked.since).as_secs() } else { 0 },
                 max_age: if may_fold { 2 * HORIZON.as_secs() } else { u64::MAX },
             };
             let options = WriteOptions { expires: item.expires.map(|at| at.since(self.cx.now)), expect: None };
             if self.update_with(key.scope(), key.name(), &options, |content, pen| content.retire(pen, &terms)).is_err()
             {
                 // Stop tracking the key so that it does not block the others. Tracking resumes when it next changes.
-                self.state.retiring.watched.remove(&key);
+                self.state.retirement.tracked.remove(&key);
             }
         }
     }

@@ -13,17 +13,17 @@ mod filter;
 #[cfg(feature = "values")]
 mod ledgers;
 #[cfg(feature = "values")]
-mod older;
+mod legacy;
 pub(super) mod records;
-pub(super) mod roll_call;
-mod upkeep;
+mod schedule;
+pub(super) mod version_check;
 
 use core::time::Duration;
 
 #[cfg(feature = "values")]
 use gossip_collections::BTreeMap;
 
-use self::roll_call::RollCall;
+use self::version_check::VersionCheck;
 #[cfg(feature = "values")]
 use super::data::key::Key;
 use crate::config::Config;
@@ -71,7 +71,7 @@ pub struct Writers {
 /// The compaction state of a key whose counters or sketches have many writers.
 #[cfg_attr(not(feature = "values"), expect(dead_code, reason = "there are no counters"))]
 #[derive(Debug)]
-struct Watched {
+struct TrackedKey {
     /// The revision of the key's ledgers. `since` is when this node first saw that revision.
     revision: u64,
     since: Instant,
@@ -83,42 +83,42 @@ struct Watched {
     start_bytes: usize,
     reserve_bytes: usize,
     /// Whether the key has anything to compact: totals outside its ledgers, or concurrent ledgers.
-    is_open: bool,
+    is_compactable: bool,
 }
 
 /// This node's state for retiring writers.
 #[derive(Debug, Default)]
-pub(super) struct Retiring {
+pub(super) struct RetirementState {
     started_at: Instant,
     /// The earliest time of the next check for writers to retire. No timer is set for it.
     check_at: Instant,
-    pub(super) roll_call: RollCall,
+    pub(super) version_check: VersionCheck,
     /// The highest retirement record number that this node had restored from disk or had seen at `sampled_at`.
     /// `None` if the node had no state then.
     known_record: Option<u64>,
     sampled_at: Instant,
     missed_horizon_at: Option<Instant>,
     #[cfg(feature = "values")]
-    watched: BTreeMap<Key, Watched>,
+    tracked: BTreeMap<Key, TrackedKey>,
     #[cfg(feature = "values")]
     pub(super) has_had_ledger: bool,
     /// The last writer whose keys were scanned for small counters.
     #[cfg(feature = "values")]
-    searched: Option<crate::Identity>,
+    scan_cursor: Option<crate::Identity>,
     /// The members that have joined since this node first saw a ledger, and whether each runs version 0.1.3 or
     /// older. The value is `None` until the member reports its version.
     #[cfg(feature = "values")]
     joiners: BTreeMap<crate::Identity, Option<bool>>,
 }
 
-impl Retiring {
+impl RetirementState {
     /// Returns the maximum of `size` over all tracked keys.
-    fn largest(&self, size: fn(&Watched) -> usize) -> usize {
+    fn largest(&self, size: fn(&TrackedKey) -> usize) -> usize {
         #[cfg(feature = "values")]
-        let watched = self.watched.values();
+        let tracked = self.tracked.values();
         #[cfg(not(feature = "values"))]
-        let watched = core::iter::empty();
-        watched.map(size).max().unwrap_or(0)
+        let tracked = core::iter::empty();
+        tracked.map(size).max().unwrap_or(0)
     }
 
     pub(super) fn new(now: Instant) -> Self {

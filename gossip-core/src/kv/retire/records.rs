@@ -22,7 +22,7 @@ use crate::kv::data::key::Key;
 /// Maximum number of counter ranges that this node puts in one record.
 pub(super) const MAX_RUNS: usize = 256;
 /// The space reserved for the three numbers in a record's header.
-const HEAD_BYTES: usize = 12;
+const HEADER_BYTES: usize = 12;
 
 type Hash = u64;
 
@@ -151,7 +151,7 @@ impl Records {
     fn update_filter(&mut self) {
         let mut first = self.all.len() - 1;
         if self.filter.is_full() {
-            self.filter = Filter::with_room(self.writers());
+            self.filter = Filter::with_capacity(self.writers());
             first = 0;
         }
         for record in &self.all[first..] {
@@ -181,12 +181,12 @@ impl Records {
 
 /// A builder for a new retirement record.
 #[derive(Debug, Default)]
-pub(super) struct Draft {
+pub(super) struct RecordBuilder {
     runs: Vec<(Hash, u64, u64)>,
     len: usize,
 }
 
-impl Draft {
+impl RecordBuilder {
     /// Adds a counter range, unless the record is full or would exceed `max_len` bytes.
     pub(super) fn add(&mut self, writer: Identity, (first, last): (u64, u64), max_len: usize) {
         self.len += size_of::<Hash>() + first.size() + last.size();
@@ -202,7 +202,7 @@ impl Draft {
     }
 
     pub(super) fn is_full(&self, max_len: usize) -> bool {
-        HEAD_BYTES + self.len > max_len || self.runs.len() == MAX_RUNS
+        HEADER_BYTES + self.len > max_len || self.runs.len() == MAX_RUNS
     }
 
     /// Encodes the record, numbering it after all existing `records`.
@@ -235,13 +235,13 @@ mod tests {
     }
 
     #[test]
-    fn a_record_lists_exactly_its_runs() {
-        let mut draft = Draft::default();
+    fn record_round_trips_its_ranges() {
+        let mut builder = RecordBuilder::default();
         for life in 1..100 {
-            draft.add(writer(life), (1, life), usize::MAX);
-            draft.add(writer(life), (200, 200 + life), usize::MAX);
+            builder.add(writer(life), (1, life), usize::MAX);
+            builder.add(writer(life), (200, 200 + life), usize::MAX);
         }
-        let bytes = draft.finish(&Records::default());
+        let bytes = builder.finish(&Records::default());
         let records = [read(&bytes).unwrap()];
         for life in 1..100 {
             assert_eq!(runs_in(&records, writer(life)).of(&writer(life)), [(1, life), (200, 200 + life)]);
@@ -251,10 +251,10 @@ mod tests {
     }
 
     #[test]
-    fn the_format_of_a_record_stays() {
-        let mut draft = Draft::default();
-        draft.add(writer(5), (1, 300), 64);
-        let bytes = draft.finish(&Records { last_number: 8, last_expired: 2, ..Records::default() });
+    fn record_encoding_is_stable() {
+        let mut builder = RecordBuilder::default();
+        builder.add(writer(5), (1, 300), 64);
+        let bytes = builder.finish(&Records { last_number: 8, last_expired: 2, ..Records::default() });
         assert_eq!(bytes, [9, 2, 1, 66, 17, 177, 161, 219, 118, 52, 2, 1, 172, 2]);
     }
 }

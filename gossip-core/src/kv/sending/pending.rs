@@ -13,7 +13,7 @@ use crate::identity::Identity;
 use crate::kv::Blob;
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
-use crate::kv::data::lifetime::is_hidden;
+use crate::kv::data::lifetime::is_expired_entry;
 use crate::time::Instant;
 
 /// Minimum size in bytes of an item whose changes are tracked.
@@ -56,7 +56,7 @@ impl PreviousState {
             heads: SmallVec::from_slice(item.heads()),
             dots: item.dots(),
             has_ttl: item.expires.is_some(),
-            is_expired: is_hidden(item, now),
+            is_expired: is_expired_entry(item, now),
         })
     }
 }

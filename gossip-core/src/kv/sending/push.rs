@@ -94,7 +94,7 @@ impl RumourQueue {
 impl<P: Peer> KvState<P> {
     /// Schedules a write that is new to this node for sending, as a broadcast message or as a rumour.
     pub(in crate::kv) fn schedule_push(&mut self, cx: &mut Cx<'_, P>, version: Version) {
-        self.steady_writes.note_push(cx.now);
+        self.steady_writes.record_push(cx.now);
         #[cfg(feature = "broadcast")]
         if Self::uses_broadcast(cx) {
             // A broadcast reaches all members, so only the member that made the write sends it.

@@ -18,18 +18,18 @@ use super::put_item;
 use crate::identity::{Identity, NodeId};
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
-use crate::kv::repair::partial::PartialView;
+use crate::kv::repair::partial::PartialReplica;
 use crate::kv::{Blob, KvState, Scope};
 use crate::peer::Peer;
 use crate::time::Instant;
 
 const KEY: &[u8] = b"@annex";
-const NOBODY: Identity = Identity::new(NodeId::from_bytes([0; 16]), 0);
+const PLACEHOLDER_WRITER: Identity = Identity::new(NodeId::from_bytes([0; 16]), 0);
 
 #[derive(Debug, Default)]
-pub(super) struct Annex {
+pub(super) struct Trailer {
     pub(super) unix_ms: Option<u64>,
-    refused: Context<Identity>,
+    rejected: Context<Identity>,
     lists: [SavedList; 2],
 }
 
@@ -40,13 +40,13 @@ struct SavedList {
     halves: [Context<Identity>; 2],
 }
 
-impl Annex {
-    pub(super) fn of_date(unix_ms: Option<u64>) -> Self {
+impl Trailer {
+    pub(super) fn with_unix_ms(unix_ms: Option<u64>) -> Self {
         Self { unix_ms, ..Self::default() }
     }
 
     pub(super) fn with_all<P>(mut self, state: &KvState<P>) -> Self {
-        self.add_refused(&state.partial);
+        self.add_rejected(&state.partial);
         for (saved, list) in self.lists.iter_mut().zip(state.doubts.lists()) {
             saved.capacity = list.capacity;
             saved.halves = list.halves().map(Context::clone);
@@ -56,30 +56,30 @@ impl Annex {
 
     /// Builds a trailer from the changes since the last journal record, and resets the change tracking.
     pub(super) fn of_changes<P>(state: &mut KvState<P>) -> Self {
-        let mut annex = Self::default();
+        let mut trailer = Self::default();
         if core::mem::take(&mut state.partial.is_unsaved) {
-            annex.add_refused(&state.partial);
+            trailer.add_rejected(&state.partial);
         }
-        for (saved, list) in annex.lists.iter_mut().zip(state.doubts.lists_mut()) {
+        for (saved, list) in trailer.lists.iter_mut().zip(state.doubts.lists_mut()) {
             saved.capacity = list.capacity;
             saved.removed = list.changed.as_mut().map(core::mem::take).unwrap_or_default();
             for (writer, first, last) in saved.removed.runs() {
                 list.select((*writer, first, last), &mut saved.halves[1]);
             }
         }
-        annex
+        trailer
     }
 
-    fn add_refused(&mut self, partial: &PartialView) {
-        partial.refused.iter().for_each(|(writer, first, last)| self.refused.insert_run(*writer, *first, *last));
+    fn add_rejected(&mut self, partial: &PartialReplica) {
+        partial.rejected.iter().for_each(|(writer, first, last)| self.rejected.insert_run(*writer, *first, *last));
     }
 
     /// Appends the trailer to an encoded list of keys, unless it is empty. Returns the number of keys appended, which
     /// is 0 or 1.
     pub(super) fn put(&self, out: &mut Vec<u8>) -> u32 {
-        let mut is_empty = self.unix_ms.is_none() && self.refused.is_empty();
+        let mut is_empty = self.unix_ms.is_none() && self.rejected.is_empty();
         let mut value = self.unix_ms.unwrap_or(0).to_bytes();
-        value.extend(self.refused.to_bytes());
+        value.extend(self.rejected.to_bytes());
         for list in &self.lists {
             value.extend((list.capacity as u64).to_bytes());
             for context in [&list.removed, &list.halves[0], &list.halves[1]] {
@@ -91,7 +91,7 @@ impl Annex {
             return 0;
         }
 
-        let item = Item::headless(Dot::new(NOBODY, 1), Blob::from(&*value));
+        let item = Item::headless(Dot::new(PLACEHOLDER_WRITER, 1), Blob::from(&*value));
         put_item(out, Instant::ZERO, &Key::new(Scope::Shared, KEY), &item);
         1
     }
@@ -100,23 +100,23 @@ impl Annex {
     pub(super) fn read(key: &Key, item: &Item) -> Option<Self> {
         let register = item.content().as_register().filter(|_| item.heads().is_empty() && key.name() == KEY)?;
         let reader = &mut Reader::new(register.values().next()?.2);
-        let mut annex = Self::of_date(Some(<u64 as Codec>::decode(reader).ok()?).filter(|unix_ms| *unix_ms > 0));
-        annex.refused = Context::decode(reader).ok()?;
-        for SavedList { capacity, removed, halves: [older, recent] } in &mut annex.lists {
+        let mut trailer = Self::with_unix_ms(Some(<u64 as Codec>::decode(reader).ok()?).filter(|unix_ms| *unix_ms > 0));
+        trailer.rejected = Context::decode(reader).ok()?;
+        for SavedList { capacity, removed, halves: [older, recent] } in &mut trailer.lists {
             *capacity = usize::try_from(<u64 as Codec>::decode(reader).ok()?).ok()?;
             for context in [removed, older, recent] {
                 *context = Context::decode(reader).ok()?;
             }
         }
-        Some(annex)
+        Some(trailer)
     }
 }
 
 impl<P: Peer> KvState<P> {
     /// Discards the saved doubts about writes that this node has already seen, because its current knowledge of them
     /// takes precedence.
-    pub(super) fn keep_own_judgement(&self, annex: &mut Annex) {
-        for half in annex.lists.iter_mut().flat_map(|list| &mut list.halves) {
+    pub(super) fn discard_known_doubts(&self, trailer: &mut Trailer) {
+        for half in trailer.lists.iter_mut().flat_map(|list| &mut list.halves) {
             for (writer, first, last) in core::mem::take(half).runs() {
                 for (first, last) in self.unseen((*writer, first, last)) {
                     half.insert_run(*writer, first, last);
@@ -125,12 +125,12 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    pub(super) fn restore_annex(&mut self, now: Instant, annex: &Annex) {
-        for (writer, first, last) in annex.refused.runs() {
-            self.note_refusal(now, Dot::new(*writer, first));
-            self.note_refusal(now, Dot::new(*writer, last));
+    pub(super) fn restore_trailer(&mut self, now: Instant, trailer: &Trailer) {
+        for (writer, first, last) in trailer.rejected.runs() {
+            self.record_rejection(now, Dot::new(*writer, first));
+            self.record_rejection(now, Dot::new(*writer, last));
         }
-        for (saved, list) in annex.lists.iter().zip(self.doubts.lists_mut()) {
+        for (saved, list) in trailer.lists.iter().zip(self.doubts.lists_mut()) {
             list.capacity = list.capacity.max(saved.capacity);
             list.set_all(&saved.removed, false);
             for half in &saved.halves {

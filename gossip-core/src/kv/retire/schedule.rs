@@ -3,8 +3,8 @@
 
 use core::time::Duration;
 
-use super::records::{Draft, MAX_RUNS, Record, key_of};
-use super::roll_call::{PROBE, RESTART_TIME};
+use super::records::{MAX_RUNS, Record, RecordBuilder, key_of};
+use super::version_check::{RESTART_TIME, VERSION_PROBE};
 use super::{HORIZON, Writers, max_ledger_bytes};
 use crate::Config;
 use crate::identity::{Identity, NodeId};
@@ -19,7 +19,7 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 
 /// Minimum interval between version queries outside of a cluster-wide version check.
-const QUESTION_INTERVAL: Duration = Duration::from_secs(10);
+const QUERY_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of probe intervals between samples of the latest record number. This is longer than a member needs to
 /// catch up.
 const SAMPLE_PROBES: u32 = 600;
@@ -32,7 +32,7 @@ const MAX_DOUBTED_WRITERS: usize = 1024;
 pub(super) const MAX_WRITES: usize = 16;
 
 /// Returns the maximum number of writers that this node's configuration and memory budget allow.
-pub(super) fn room<P>(cx: &Cx<'_, P>) -> usize {
+pub(super) fn writer_slots<P>(cx: &Cx<'_, P>) -> usize {
     max_writers_for_local_write(cx.config).min(cx.budget.writers)
 }
 
@@ -41,7 +41,7 @@ fn max_records<P>(cx: &Cx<'_, P>) -> usize {
 }
 
 /// Guesses whether `writer` has stopped writing permanently. `me` is this node's current writer identity.
-pub(super) fn is_gone<P: Peer>(cx: &Cx<'_, P>, me: Identity, writer: Identity) -> bool {
+pub(super) fn has_departed<P: Peer>(cx: &Cx<'_, P>, me: Identity, writer: Identity) -> bool {
     if writer.id == me.id {
         return writer != me;
     }
@@ -56,17 +56,17 @@ impl<P: Peer> KvState<P> {
             max_active: max_writers_for_local_write(config),
             retired: self.context.records.writers(),
             value_bytes: self
-                .retiring
-                .largest(|watched| watched.value_bytes - watched.start_bytes - watched.reserve_bytes),
-            ledger_bytes: self.retiring.largest(|watched| watched.ledger_bytes),
+                .retirement
+                .largest(|tracked| tracked.value_bytes - tracked.start_bytes - tracked.reserve_bytes),
+            ledger_bytes: self.retirement.largest(|tracked| tracked.ledger_bytes),
             max_ledger_bytes: max_ledger_bytes(config),
-            waits_for: self.retiring.roll_call.older.map(|(member, _)| member),
-            missed_horizon_at: self.retiring.missed_horizon_at,
+            waits_for: self.retirement.version_check.legacy_member.map(|(member, _)| member),
+            missed_horizon_at: self.retirement.missed_horizon_at,
         }
     }
 
     /// Updates the causal context after the key of a retirement record has changed.
-    pub(in crate::kv) fn note_record(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
+    pub(in crate::kv) fn apply_record(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
         let value = item.content().siblings().and_then(|register| register.values().next());
         let record = value.and_then(|(write, _, bytes)| Record::read(key, *write, bytes, item.expires.is_some()));
         let last_expired = record.as_ref().map(|record| record.last_expired);
@@ -74,71 +74,75 @@ impl<P: Peer> KvState<P> {
 
         let Some(last_expired) = last_expired else { return };
         self.context.apply_records(cx.hashes, self.context.records.all.len() - 1);
-        if self.retiring.known_record.is_some_and(|known| known < last_expired) {
-            self.retiring.missed_horizon_at = Some(cx.now);
+        if self.retirement.known_record.is_some_and(|known| known < last_expired) {
+            self.retirement.missed_horizon_at = Some(cx.now);
         }
     }
 
     /// Samples the latest record number, so that this node can later detect whether any records expired before it
     /// received them.
     pub(in crate::kv) fn sample_records(&mut self, cx: &Cx<'_, P>) {
-        self.retiring.known_record = (self.context.writers() > 0).then_some(self.context.records.last_number);
-        self.retiring.sampled_at = cx.now;
-        self.retiring.check_at = cx.now;
+        self.retirement.known_record = (self.context.writers() > 0).then_some(self.context.records.last_number);
+        self.retirement.sampled_at = cx.now;
+        self.retirement.check_at = cx.now;
     }
 
-    pub(in crate::kv) fn hear_roll_call(&mut self, cx: &Cx<'_, P>, member: NodeId, is_older: bool) {
-        self.retiring.roll_call.hear(cx.now, member, is_older);
-        self.context.keep_retired(cx.hashes, self.retiring.roll_call.older.is_some());
+    pub(in crate::kv) fn handle_version_response(&mut self, cx: &Cx<'_, P>, member: NodeId, is_legacy: bool) {
+        self.retirement.version_check.handle_response(cx.now, member, is_legacy);
+        self.context.keep_retired(cx.hashes, self.retirement.version_check.legacy_member.is_some());
     }
 
     /// Queries one member's version, unless any member was queried recently.
-    pub(in crate::kv) fn ask_version(&mut self, cx: &mut Cx<'_, P>, member: NodeId) {
-        let Some(index) = cx.table.find(member).filter(|_| cx.now >= self.retiring.roll_call.ask_at) else { return };
-        self.retiring.roll_call.ask_at = cx.now + QUESTION_INTERVAL;
-        self.intents.push(cx.stats, Target::member(cx.table, index), Intent::RequestReceipt(PROBE));
+    pub(in crate::kv) fn request_version(&mut self, cx: &mut Cx<'_, P>, member: NodeId) {
+        let Some(index) = cx.table.find(member).filter(|_| cx.now >= self.retirement.version_check.ask_at) else {
+            return;
+        };
+        self.retirement.version_check.ask_at = cx.now + QUERY_INTERVAL;
+        self.intents.push(cx.stats, Target::member(cx.table, index), Intent::RequestReceipt(VERSION_PROBE));
     }
 
     /// Returns whether a member that does not support retirement is present or may return.
-    fn waits_for_older(&mut self, cx: &mut Cx<'_, P>) -> bool {
-        let Some((member, heard_at)) = self.retiring.roll_call.older else { return false };
+    fn waits_for_legacy_member(&mut self, cx: &mut Cx<'_, P>) -> bool {
+        let Some((member, heard_at)) = self.retirement.version_check.legacy_member else { return false };
         match cx.table.find(member).map(|index| cx.table.row(index).status) {
-            Some(status) if status.is_live() => self.ask_version(cx, member),
-            None | Some(Status::Left) if cx.now >= heard_at + RESTART_TIME => self.hear_roll_call(cx, member, false),
+            Some(status) if status.is_live() => self.request_version(cx, member),
+            None | Some(Status::Left) if cx.now >= heard_at + RESTART_TIME => {
+                self.handle_version_response(cx, member, false)
+            }
             _ => (),
         }
         true
     }
 
     /// Whether more than three quarters of the writer slots are in use.
-    pub(in crate::kv) fn is_crowded(&self, cx: &Cx<'_, P>) -> bool {
-        self.context.writers() > room(cx) / 4 * 3
+    pub(in crate::kv) fn is_low_on_writer_slots(&self, cx: &Cx<'_, P>) -> bool {
+        self.context.writers() > writer_slots(cx) / 4 * 3
     }
 
     /// Checks for writers to retire. If there are any, starts a version check and returns true.
     fn check(&mut self, cx: &mut Cx<'_, P>) -> bool {
-        let is_sample_due = cx.now >= self.retiring.sampled_at + cx.config.membership.probe_interval * SAMPLE_PROBES;
+        let is_sample_due = cx.now >= self.retirement.sampled_at + cx.config.membership.probe_interval * SAMPLE_PROBES;
         if is_sample_due {
             self.sample_records(cx);
         }
         // Stagger the checks so that about one member per second runs one, which avoids duplicate work. The interval
         // also grows with the number of writers, because the cost of a check does.
         let turn = (u64::from(self.salts.first) * cx.table.live().len() as u64) >> 6;
-        self.retiring.check_at = cx.now + Duration::from_millis(500 + turn + self.context.writers() as u64 / 16);
-        if self.is_crowded(cx) {
+        self.retirement.check_at = cx.now + Duration::from_millis(500 + turn + self.context.writers() as u64 / 16);
+        if self.is_low_on_writer_slots(cx) {
             #[cfg(feature = "values")]
-            self.watch_small_totals(cx);
+            self.track_small_totals(cx);
             let me = self.writer_identity(*cx.me);
-            self.forget_oldest(cx, MAX_WRITES * MAX_RUNS, &|head| is_gone(cx, me, head.writer));
+            self.evict_oldest(cx, MAX_WRITES * MAX_RUNS, &|head| has_departed(cx, me, head.writer));
         }
-        if self.waits_for_older(cx) {
+        if self.waits_for_legacy_member(cx) {
             return false;
         }
 
         // Detect older members before a key needs a ledger, because they may be unreachable by then.
         let expects_ledger = is_sample_due
-            && self.retiring.largest(|watched| watched.ledger_bytes) == 0
-            && self.retiring.largest(|watched| watched.value_bytes) > cx.config.kv.max_value / 2;
+            && self.retirement.largest(|tracked| tracked.ledger_bytes) == 0
+            && self.retirement.largest(|tracked| tracked.value_bytes) > cx.config.kv.max_value / 2;
         let is_early_turn = turn < EARLY_TURN_MS;
         let has_work =
             expects_ledger && is_early_turn || self.next_record(cx).is_some() || self.surplus_record(cx).is_some();
@@ -146,17 +150,17 @@ impl<P: Peer> KvState<P> {
         let has_work = has_work || self.next_ledger(cx).is_some();
         if has_work {
             let live = cx.table.rows().filter(|row| row.status.is_live()).map(|row| row.member.id);
-            live.filter(|id| *id != cx.me.id).for_each(|id| self.retiring.roll_call.add(id));
+            live.filter(|id| *id != cx.me.id).for_each(|id| self.retirement.version_check.add(id));
         }
         has_work
     }
 
     /// Returns a new retirement record if enough departed writers are no longer referenced by any key.
     fn next_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
-        let shown = self.store.shown_writers();
+        let referenced = self.store.referenced_writers();
         // Retire at least two writers, because the record itself keeps one writer active.
-        let mut needed = (room(cx).saturating_sub(shown) / 3).clamp(2, MAX_RUNS);
-        if self.context.writers() < shown + needed || self.context.records.all.len() >= max_records(cx) {
+        let mut needed = (writer_slots(cx).saturating_sub(referenced) / 3).clamp(2, MAX_RUNS);
+        if self.context.writers() < referenced + needed || self.context.records.all.len() >= max_records(cx) {
             return None;
         }
 
@@ -164,21 +168,25 @@ impl<P: Peer> KvState<P> {
         let max_len = cx.config.kv.max_value.min(cx.budget.value);
         // A new member treats all writes in a record as resolved, so exclude writers whose writes are in doubt for as
         // long as capacity allows.
-        let keeps_doubted = !self.is_crowded(cx) && self.context.writers() < shown + MAX_DOUBTED_WRITERS;
-        let mut draft = Draft::default();
+        let keeps_doubted =
+            !self.is_low_on_writer_slots(cx) && self.context.writers() < referenced + MAX_DOUBTED_WRITERS;
+        let mut builder = RecordBuilder::default();
         for (writer, runs) in self.context.writers_after(None) {
-            if self.store.shows(writer) || !is_gone(cx, me, writer) || keeps_doubted && self.doubts.names(writer) {
+            if self.store.references_writer(writer)
+                || !has_departed(cx, me, writer)
+                || keeps_doubted && self.doubts.contains_writer(writer)
+            {
                 continue;
             }
             needed = needed.saturating_sub(1);
-            if !draft.is_full(max_len) {
+            if !builder.is_full(max_len) {
                 // A writer with many gaps may span several records.
                 let retired = self.context.records.runs(writer);
                 let open = runs.iter().filter(|run| !retired.of(&writer).contains(run));
-                open.for_each(|run| draft.add(writer, *run, max_len));
+                open.for_each(|run| builder.add(writer, *run, max_len));
             }
         }
-        (needed == 0 && !draft.is_empty()).then(|| Blob::from(&*draft.finish(&self.context.records)))
+        (needed == 0 && !builder.is_empty()).then(|| Blob::from(&*builder.finish(&self.context.records)))
     }
 
     /// Returns the oldest record without a TTL if it is time to let it expire: either the later records already list as
@@ -192,13 +200,13 @@ impl<P: Peer> KvState<P> {
             records += 1;
             runs += record.count;
         }
-        let surplus = oldest.filter(|oldest| runs - oldest.count >= room(cx) || records > max_records(cx) / 2);
+        let surplus = oldest.filter(|oldest| runs - oldest.count >= writer_slots(cx) || records > max_records(cx) / 2);
         surplus.map(|record| record.bytes.clone())
     }
 
     /// Whether [`KvMut::retire_writers`] has anything to do.
     pub(crate) fn is_retirement_due(&self, now: crate::Instant) -> bool {
-        now >= self.retiring.roll_call.round_at.unwrap_or(self.retiring.check_at)
+        now >= self.retirement.version_check.round_at.unwrap_or(self.retirement.check_at)
     }
 }
 
@@ -208,28 +216,28 @@ impl<P: Peer> KvMut<'_, P> {
     #[inline(never)]
     pub(crate) fn retire_writers(&mut self) {
         let expects_members = self.state.is_joining || self.membership.absent_members() > 0;
-        let misses_members = expects_members && self.cx.now < self.state.retiring.started_at + RESTART_TIME;
+        let misses_members = expects_members && self.cx.now < self.state.retirement.started_at + RESTART_TIME;
         // The missing members may run an older version. Records do not harm such members, so a node that has run out of
         // writer slots does not wait for them.
-        let may_wait = self.state.is_joining || self.state.context.writers() < room(&self.cx);
+        let may_wait = self.state.is_joining || self.state.context.writers() < writer_slots(&self.cx);
         if self.check_running().is_err() || misses_members && may_wait {
-            return self.state.retiring.roll_call.cancel();
+            return self.state.retirement.version_check.cancel();
         }
         let Self { state, cx, .. } = self;
-        if state.retiring.roll_call.round_at.is_none() && !state.check(cx) {
+        if state.retirement.version_check.round_at.is_none() && !state.check(cx) {
             return;
         }
-        let is_over = state.retiring.roll_call.round(cx.now, |member| {
+        let is_over = state.retirement.version_check.round(cx.now, |member| {
             let live = cx.table.find(member).filter(|index| cx.table.row(*index).status.is_live());
             let Some(index) = live else { return false };
-            state.intents.push(cx.stats, Target::member(cx.table, index), Intent::RequestReceipt(PROBE));
+            state.intents.push(cx.stats, Target::member(cx.table, index), Intent::RequestReceipt(VERSION_PROBE));
             true
         });
         if !is_over {
             return;
         }
 
-        self.is_upkeep = true;
+        self.is_maintenance = true;
         #[cfg(feature = "values")]
         if !misses_members {
             self.write_ledgers();
@@ -239,7 +247,7 @@ impl<P: Peer> KvMut<'_, P> {
                 break;
             }
         }
-        self.is_upkeep = false;
+        self.is_maintenance = false;
     }
 
     /// Sets a TTL on a surplus record, or else writes a new record. If the write fails, the writers stay active and

@@ -13,16 +13,16 @@ use crate::time::Instant;
 
 /// A tombstone or an expired entry.
 #[derive(Debug)]
-pub(crate) struct Remnant {
+pub(crate) struct DeadEntry {
     pub(in crate::kv) key: Key,
     encoded: Box<[u8]>,
     pub(in crate::kv) expires: Instant,
     /// When to check next whether the entry can be garbage-collected.
     check_at: Instant,
-    pub(in crate::kv) is_hidden: bool,
+    pub(in crate::kv) is_expired_entry: bool,
 }
 
-impl Remnant {
+impl DeadEntry {
     pub(in crate::kv) fn open(&self) -> Item {
         let decoded = Item::from_bytes(&self.encoded);
         debug_assert!(decoded.is_ok(), "a stored item can be decoded");
@@ -37,38 +37,38 @@ impl Remnant {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Remains {
+pub(crate) struct DeadEntries {
     /// The entries by sequence number. The number increases with each insertion and wraps around.
-    by_number: BTreeMap<u32, Remnant>,
+    by_number: BTreeMap<u32, DeadEntry>,
     numbers: BTreeMap<Key, u32>,
     /// The tombstones, ordered by the time of their next garbage collection check.
     checks: BTreeSet<(Instant, u32)>,
     /// The expired entries, ordered by the time of their first garbage collection check, which is also their order of
     /// expiry.
-    hidden: BTreeSet<(Instant, u32)>,
+    expired: BTreeSet<(Instant, u32)>,
     next_number: u32,
     bytes: usize,
-    hidden_bytes: usize,
+    expired_bytes: usize,
 }
 
-impl Remains {
+impl DeadEntries {
     pub(in crate::kv) fn len(&self) -> usize {
         self.by_number.len()
     }
 
     /// Returns the number of expired entries.
-    pub(in crate::kv) fn hidden(&self) -> usize {
-        self.hidden.len()
+    pub(in crate::kv) fn expired(&self) -> usize {
+        self.expired.len()
     }
 
     /// Returns the approximate memory used by expired entries, in bytes.
-    pub(in crate::kv) fn hidden_bytes(&self) -> usize {
-        self.hidden_bytes
+    pub(in crate::kv) fn expired_bytes(&self) -> usize {
+        self.expired_bytes
     }
 
     /// Returns the oldest expired entry and the earliest time at which it may be purged.
-    pub(in crate::kv) fn oldest_hidden(&self) -> Option<(Instant, &Remnant)> {
-        let (at, number) = self.hidden.first()?;
+    pub(in crate::kv) fn oldest_expired(&self) -> Option<(Instant, &DeadEntry)> {
+        let (at, number) = self.expired.first()?;
         Some((*at, self.at(*number)?))
     }
 
@@ -77,21 +77,21 @@ impl Remains {
         self.bytes
     }
 
-    pub(in crate::kv) fn get(&self, key: &Key) -> Option<&Remnant> {
+    pub(in crate::kv) fn get(&self, key: &Key) -> Option<&DeadEntry> {
         self.at(*self.numbers.get(key)?)
     }
 
-    pub(super) fn at(&self, number: u32) -> Option<&Remnant> {
+    pub(super) fn at(&self, number: u32) -> Option<&DeadEntry> {
         self.by_number.get(&number)
     }
 
     /// Returns the entries whose sequence number is at least `number`, each with its sequence number.
-    pub(in crate::kv) fn from(&self, number: u32) -> impl Iterator<Item = (u32, &Remnant)> {
-        self.by_number.range(number..).map(|(number, remnant)| (*number, remnant))
+    pub(in crate::kv) fn from(&self, number: u32) -> impl Iterator<Item = (u32, &DeadEntry)> {
+        self.by_number.range(number..).map(|(number, dead_entry)| (*number, dead_entry))
     }
 
-    pub(in crate::kv) fn oldest_first(&self) -> impl Iterator<Item = &Remnant> {
-        self.from(self.next_number).chain(self.from(0)).map(|(_, remnant)| remnant).take(self.len())
+    pub(in crate::kv) fn oldest_first(&self) -> impl Iterator<Item = &DeadEntry> {
+        self.from(self.next_number).chain(self.from(0)).map(|(_, dead_entry)| dead_entry).take(self.len())
     }
 
     pub(in crate::kv) fn next_check(&self) -> Option<Instant> {
@@ -99,7 +99,7 @@ impl Remains {
     }
 
     /// Returns the next tombstone to check for garbage collection, if its check is due.
-    pub(in crate::kv) fn due(&self, now: Instant) -> Option<&Remnant> {
+    pub(in crate::kv) fn due(&self, now: Instant) -> Option<&DeadEntry> {
         self.checks.first().filter(|(at, _)| *at <= now).and_then(|(_, number)| self.at(*number))
     }
 
@@ -107,8 +107,8 @@ impl Remains {
     pub(super) fn postpone(&mut self, until: Instant) {
         let Some((at, number)) = self.checks.first().copied() else { return };
         self.checks.remove(&(at, number));
-        if let Some(remnant) = self.by_number.get_mut(&number) {
-            remnant.check_at = until;
+        if let Some(dead_entry) = self.by_number.get_mut(&number) {
+            dead_entry.check_at = until;
             self.checks.insert((until, number));
         }
     }
@@ -121,35 +121,35 @@ impl Remains {
         let number = self.next_number;
         self.next_number = number.wrapping_add(1);
 
-        let remnant = Remnant {
+        let dead_entry = DeadEntry {
             key: key.clone(),
             encoded: item.to_bytes().into(),
             expires: item.expires.unwrap_or(check_at),
             check_at,
-            is_hidden: !item.is_deletion(),
+            is_expired_entry: !item.is_deletion(),
         };
-        if remnant.is_hidden {
-            self.hidden.insert((check_at, number));
-            self.hidden_bytes += remnant.bytes();
+        if dead_entry.is_expired_entry {
+            self.expired.insert((check_at, number));
+            self.expired_bytes += dead_entry.bytes();
         } else {
             self.checks.insert((check_at, number));
         }
-        self.bytes += remnant.bytes();
-        self.by_number.insert(number, remnant);
+        self.bytes += dead_entry.bytes();
+        self.by_number.insert(number, dead_entry);
         self.numbers.insert(key.clone(), number);
         number
     }
 
     pub(super) fn remove(&mut self, key: &Key) -> Option<Item> {
         let number = self.numbers.remove(key)?;
-        let remnant = self.by_number.remove(&number)?;
-        if remnant.is_hidden {
-            self.hidden.remove(&(remnant.check_at, number));
-            self.hidden_bytes -= remnant.bytes();
+        let dead_entry = self.by_number.remove(&number)?;
+        if dead_entry.is_expired_entry {
+            self.expired.remove(&(dead_entry.check_at, number));
+            self.expired_bytes -= dead_entry.bytes();
         } else {
-            self.checks.remove(&(remnant.check_at, number));
+            self.checks.remove(&(dead_entry.check_at, number));
         }
-        self.bytes -= remnant.bytes();
-        Some(remnant.open())
+        self.bytes -= dead_entry.bytes();
+        Some(dead_entry.open())
     }
 }

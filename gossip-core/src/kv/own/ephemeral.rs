@@ -14,7 +14,7 @@ use gossip_crdt::{Context, Dot};
 
 use crate::identity::{Identity, NodeId};
 use crate::kv::data::content::winner;
-use crate::kv::data::item::{Held, Item};
+use crate::kv::data::item::{Item, StoredItem};
 use crate::kv::data::key::Key;
 use crate::kv::data::lifetime::{THIS_RUN, ends_with_run};
 use crate::kv::version::generation_of;
@@ -29,7 +29,7 @@ const GRACE: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
-pub(in crate::kv) struct RunKeys {
+pub(in crate::kv) struct EphemeralKeys {
     /// The writer identities under which this process has written ephemeral keys. There can be several, because its
     /// generation may increase while it runs.
     writers: Vec<Identity>,
@@ -40,7 +40,7 @@ pub(in crate::kv) struct RunKeys {
     check_at: Instant,
 }
 
-impl RunKeys {
+impl EphemeralKeys {
     pub(in crate::kv) fn is_due(&self, now: Instant) -> bool {
         !self.pending.is_empty() || !self.owners.is_empty() && now >= self.check_at
     }
@@ -74,19 +74,19 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn is_of_ended_run(&self, cx: &Cx<'_, P>, key: &Key, item: &Item) -> bool {
         ends_with_run(item, cx.now)
             && key.owner().is_some_and(|owner| !is_alive(cx, owner))
-            && item.heads().iter().all(|head| self.context.contains(head) && !self.is_sure(head))
+            && item.heads().iter().all(|head| self.context.contains(head) && !self.is_resolved(head))
     }
 
     /// Records that this process has written an ephemeral key as `writer`.
-    pub(in crate::kv) fn note_run_writer(&mut self, writer: Identity) {
-        self.run_keys.writers.retain(|known| *known != writer && self.store.shows(*known));
-        self.run_keys.writers.push(writer);
+    pub(in crate::kv) fn record_ephemeral_writer(&mut self, writer: Identity) {
+        self.ephemeral_keys.writers.retain(|known| *known != writer && self.store.references_writer(*known));
+        self.ephemeral_keys.writers.push(writer);
     }
 
     /// Tracks a change to an own key that came from another member or from disk.
-    pub(in crate::kv) fn watch_run(&mut self, cx: &Cx<'_, P>, key: &Key, before: &Item, after: &Item) {
+    pub(in crate::kv) fn track_ephemeral_change(&mut self, cx: &Cx<'_, P>, key: &Key, before: &Item, after: &Item) {
         let Some(owner) = key.owner() else { return };
-        let run = &mut self.run_keys;
+        let run = &mut self.ephemeral_keys;
         if owner != cx.me.id {
             if ends_with_run(after, cx.now) {
                 run.owners.entry(owner).or_insert(cx.now);
@@ -105,12 +105,12 @@ impl<P: Peer> KvState<P> {
 
     fn keys_of_run(&self, owner: NodeId, now: Instant) -> Vec<Key> {
         let keys = self.store.range(&Key::range(Scope::Own(owner), b""));
-        let of_run = keys.filter(|(_, held)| matches!(held, Held::Rich(item) if ends_with_run(item, now)));
+        let of_run = keys.filter(|(_, stored)| matches!(stored, StoredItem::Rich(item) if ends_with_run(item, now)));
         of_run.map(|(key, _)| key.clone()).collect()
     }
 
     fn drop_ended_runs(&mut self, cx: &mut Cx<'_, P>) {
-        let mut owners = core::mem::take(&mut self.run_keys.owners);
+        let mut owners = core::mem::take(&mut self.ephemeral_keys.owners);
         owners.retain(|owner, alive_at| {
             if is_alive(cx, *owner) {
                 *alive_at = cx.now;
@@ -125,7 +125,7 @@ impl<P: Peer> KvState<P> {
             }
             false
         });
-        self.run_keys.owners = owners;
+        self.ephemeral_keys.owners = owners;
     }
 }
 
@@ -133,10 +133,10 @@ impl<P: Peer> KvMut<'_, P> {
     /// Removes the ephemeral keys of finished runs, and restores those of this run. Write errors are ignored: they
     /// occur only if the node is leaving or has no capacity for another writer, and the keys then disappear with their
     /// owner.
-    pub(in crate::kv) fn tend_run_keys(&mut self) {
-        self.state.run_keys.check_at = self.cx.now + CHECK_INTERVAL;
+    pub(in crate::kv) fn maintain_ephemeral_keys(&mut self) {
+        self.state.ephemeral_keys.check_at = self.cx.now + CHECK_INTERVAL;
         self.state.drop_ended_runs(&mut self.cx);
-        for (key, former) in core::mem::take(&mut self.state.run_keys.pending) {
+        for (key, former) in core::mem::take(&mut self.state.ephemeral_keys.pending) {
             if let Some(former) = former {
                 self.rewrite_key(&key, &former);
             } else if self.state.store.open(&key).is_some_and(|item| ends_with_run(&item, self.cx.now)) {
@@ -150,7 +150,7 @@ impl<P: Peer> KvMut<'_, P> {
         let expires = if ends_with_run(former, self.cx.now) { Some(THIS_RUN) } else { lifetime };
         let options = WriteOptions { expires, expect: None };
         if let Some((_, value)) = former.content().as_register().and_then(|register| winner(register, true)) {
-            _ = self.set_with(key.scope(), key.name(), super::seen(true, value), &options);
+            _ = self.set_with(key.scope(), key.name(), super::payload(true, value), &options);
         } else {
             #[cfg(feature = "values")]
             let _ = self.update_with(key.scope(), key.name(), &options, |it, pen| it.rewrite(pen, former.content()));
@@ -158,7 +158,7 @@ impl<P: Peer> KvMut<'_, P> {
     }
 
     /// Deletes this run's ephemeral keys before the node leaves.
-    pub(crate) fn end_run(&mut self) {
+    pub(crate) fn delete_ephemeral_keys(&mut self) {
         for key in self.state.keys_of_run(self.cx.me.id, self.cx.now) {
             _ = self.delete(key.scope(), key.name());
         }

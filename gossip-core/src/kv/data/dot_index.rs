@@ -18,7 +18,7 @@ pub(super) const WRITER_BYTES: usize = if cfg!(feature = "fast") { 700 } else { 
 
 /// Where the key that references a write is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::kv) enum EntryPlace {
+pub(in crate::kv) enum Location {
     Live(Slot),
     /// The sequence number of a tombstone or an expired entry.
     Deleted(u32),
@@ -26,12 +26,12 @@ pub(in crate::kv) enum EntryPlace {
 
 /// Maps each write that a key references to the location of that key.
 #[derive(Debug, Default)]
-pub(in crate::kv) struct Shown {
-    writers: BTreeMap<Identity, Writes>,
+pub(in crate::kv) struct DotIndex {
+    writers: BTreeMap<Identity, WriterIndex>,
 }
 
 #[derive(Debug)]
-struct Writes {
+struct WriterIndex {
     /// The writer's interned identity, which all of its entries share.
     name: Arc<Identity>,
     /// The chunks, keyed by `counter / CHUNK`.
@@ -41,14 +41,14 @@ struct Writes {
 #[derive(Debug, Default)]
 struct Chunk {
     /// Bitmap of the counters that are present.
-    shown: u64,
+    present: u64,
     /// Bitmap of the present counters that belong to tombstones or expired entries.
     deleted: u64,
     /// For each present counter in ascending order, the slot of its key or the sequence number of its dead entry.
     places: SmallVec<[u32; 4]>,
 }
 
-impl Shown {
+impl DotIndex {
     pub(in crate::kv) fn writers(&self) -> usize {
         self.writers.len()
     }
@@ -57,14 +57,14 @@ impl Shown {
         self.writers.contains_key(&writer)
     }
 
-    pub(in crate::kv) fn get(&self, dot: &Dot<Identity>) -> Option<EntryPlace> {
+    pub(in crate::kv) fn get(&self, dot: &Dot<Identity>) -> Option<Location> {
         let chunk = self.writers.get(&dot.writer)?.chunks.get(&(dot.counter / CHUNK))?;
         chunk.place(dot.counter % CHUNK)
     }
 
-    pub(in crate::kv) fn insert(&mut self, dot: &Dot<Identity>, place: EntryPlace) {
+    pub(in crate::kv) fn insert(&mut self, dot: &Dot<Identity>, place: Location) {
         let writes = self.writers.entry(dot.writer);
-        let writes = writes.or_insert_with(|| Writes { name: Arc::new(dot.writer), chunks: BTreeMap::new() });
+        let writes = writes.or_insert_with(|| WriterIndex { name: Arc::new(dot.writer), chunks: BTreeMap::new() });
         writes.chunks.entry(dot.counter / CHUNK).or_default().insert(dot.counter % CHUNK, place);
     }
 
@@ -73,7 +73,7 @@ impl Shown {
         let number = dot.counter / CHUNK;
         let Some(chunk) = writes.chunks.get_mut(&number) else { return };
         chunk.remove(dot.counter % CHUNK);
-        if chunk.shown == 0 {
+        if chunk.present == 0 {
             writes.chunks.remove(&number);
         }
         if writes.chunks.is_empty() {
@@ -92,7 +92,7 @@ impl Shown {
         writer: Identity,
         first: u64,
         last: u64,
-    ) -> impl Iterator<Item = (u64, EntryPlace)> + '_ {
+    ) -> impl Iterator<Item = (u64, Location)> + '_ {
         let chunks = (first <= last).then(|| self.writers.get(&writer)).flatten();
         let chunks = chunks.into_iter().flat_map(move |writes| writes.chunks.range(first / CHUNK..=last / CHUNK));
         chunks.flat_map(move |(number, chunk)| {
@@ -106,38 +106,38 @@ impl Shown {
 impl Chunk {
     /// Returns the index into `places` for the counter at position `bit`.
     fn rank(&self, bit: u64) -> usize {
-        (self.shown & ((1 << bit) - 1)).count_ones() as usize
+        (self.present & ((1 << bit) - 1)).count_ones() as usize
     }
 
-    fn place(&self, bit: u64) -> Option<EntryPlace> {
-        if self.shown & 1 << bit == 0 {
+    fn place(&self, bit: u64) -> Option<Location> {
+        if self.present & 1 << bit == 0 {
             return None;
         }
         let number = self.places[self.rank(bit)];
         Some(if self.deleted & 1 << bit == 0 {
-            EntryPlace::Live(Slot::from_u32(number))
+            Location::Live(Slot::from_u32(number))
         } else {
-            EntryPlace::Deleted(number)
+            Location::Deleted(number)
         })
     }
 
-    fn insert(&mut self, bit: u64, place: EntryPlace) {
+    fn insert(&mut self, bit: u64, place: Location) {
         self.remove(bit);
         let number = match place {
-            EntryPlace::Live(slot) => slot.to_u32(),
-            EntryPlace::Deleted(number) => {
+            Location::Live(slot) => slot.to_u32(),
+            Location::Deleted(number) => {
                 self.deleted |= 1 << bit;
                 number
             }
         };
         self.places.insert(self.rank(bit), number);
-        self.shown |= 1 << bit;
+        self.present |= 1 << bit;
     }
 
     fn remove(&mut self, bit: u64) {
-        if self.shown & 1 << bit != 0 {
+        if self.present & 1 << bit != 0 {
             self.places.remove(self.rank(bit));
-            self.shown &= !(1 << bit);
+            self.present &= !(1 << bit);
             self.deleted &= !(1 << bit);
         }
     }
@@ -152,27 +152,27 @@ mod tests {
     use crate::random::Rng;
 
     #[test]
-    fn it_is_an_ordered_map_of_dots() {
+    fn index_matches_an_ordered_map_model() {
         for seed in 0..20 {
-            let (mut rng, mut shown, mut model) = (Rng::new([seed; 32]), Shown::default(), BTreeMap::new());
+            let (mut rng, mut index, mut model) = (Rng::new([seed; 32]), DotIndex::default(), BTreeMap::new());
             let writers = ["a", "b"].map(|name| Identity::new(NodeId::from_name(name), 1));
             for _ in 0..600 {
                 let dot = Dot::new(writers[rng.below(2)], 1 + rng.below(300) as u64);
                 if rng.below(3) == 0 {
-                    shown.remove(&dot);
+                    index.remove(&dot);
                     model.remove(&dot);
                 } else {
-                    let place = EntryPlace::Deleted(rng.u32());
-                    shown.insert(&dot, place);
+                    let place = Location::Deleted(rng.u32());
+                    index.insert(&dot, place);
                     model.insert(dot, place);
                 }
-                assert_eq!(shown.get(&dot), model.get(&dot).copied(), "seed {seed}");
+                assert_eq!(index.get(&dot), model.get(&dot).copied(), "seed {seed}");
             }
             for writer in writers {
                 let (first, last) = (1 + rng.below(100) as u64, 100 + rng.below(200) as u64);
                 let in_model = model.range(Dot::new(writer, first)..=Dot::new(writer, last));
-                let expected: Vec<(u64, EntryPlace)> = in_model.map(|(dot, place)| (dot.counter, *place)).collect();
-                assert_eq!(shown.range(writer, first, last).collect::<Vec<_>>(), expected, "seed {seed}");
+                let expected: Vec<(u64, Location)> = in_model.map(|(dot, place)| (dot.counter, *place)).collect();
+                assert_eq!(index.range(writer, first, last).collect::<Vec<_>>(), expected, "seed {seed}");
             }
         }
     }

@@ -27,7 +27,7 @@ const MIN_CATCH_UP_TIME: Duration = Duration::from_secs(10);
 
 /// Tracks interruptions in this node's connectivity to the cluster.
 #[derive(Debug, Default)]
-pub(in crate::kv) struct Contact {
+pub(in crate::kv) struct Connectivity {
     last_heard: Option<Instant>,
     /// When anti-entropy is assumed to have caught up after the last interruption.
     caught_up_at: Instant,
@@ -35,7 +35,7 @@ pub(in crate::kv) struct Contact {
     members_down: usize,
 }
 
-impl Contact {
+impl Connectivity {
     /// Records a packet from a member. If it follows a long silence or the return of a member that was down, it marks
     /// the end of an interruption.
     pub(in crate::kv) fn record_packet<P: Peer>(&mut self, cx: &Cx<'_, P>) {
@@ -75,23 +75,23 @@ fn has_peers<P: Peer>(cx: &Cx<'_, P>) -> bool {
 
 impl<P: Peer> KvMut<'_, P> {
     /// Whether another member may have renewed an expired key without this node's knowledge.
-    pub(in crate::kv) fn may_have_missed_renewal(&self, key: &Key, hidden: &Item) -> bool {
+    pub(in crate::kv) fn may_have_missed_renewal(&self, key: &Key, expired: &Item) -> bool {
         let Self { state, cx, .. } = self;
         if key.owner().is_some() {
             return false;
         }
-        if state.contact.is_interrupted(cx) || self.membership.is_in_minority(cx.table) {
+        if state.connectivity.is_interrupted(cx) || self.membership.is_in_minority(cx.table) {
             return true;
         }
 
         // A member that is down and has not seen the TTL needs the deletion, or its older content would be merged back
         // in. A member that has seen the TTL lets its copy expire, unless it renews the key.
-        let all_know_ttl = hidden.heads().iter().all(|head| state.stability.is_stable(head));
+        let all_know_ttl = expired.heads().iter().all(|head| state.stability.is_stable(head));
         let is_writer_unreachable = |dot: &Dot<Identity>| match cx.table.find(dot.writer.id) {
             Some(index) => matches!(cx.table.row(index).status, Status::Suspect | Status::Down),
             None => !self.membership.hears_all(cx.table),
         };
-        all_know_ttl && !cx.table.down().is_empty() || hidden.dots().iter().any(is_writer_unreachable)
+        all_know_ttl && !cx.table.down().is_empty() || expired.dots().iter().any(is_writer_unreachable)
     }
 
     /// Returns the salts, and thus the writer identity, for a write that drops an expired entry.
@@ -99,16 +99,16 @@ impl<P: Peer> KvMut<'_, P> {
     /// A write supersedes the same writer's earlier writes to the key. If other members hold those writes and may have
     /// renewed them, this node switches to a new writer identity. The new writer's writes only become stable once all
     /// members are reachable again, so the switch happens at most once per outage.
-    pub(in crate::kv) fn salts_after_drop(&self, hidden: &Item) -> Salts {
+    pub(in crate::kv) fn salts_after_drop(&self, expired: &Item) -> Salts {
         let Self { state, cx, .. } = self;
         let writer = state.writer_identity(*cx.me);
-        let mut own_writes = hidden.dots();
+        let mut own_writes = expired.dots();
         own_writes.retain(|dot| dot.writer == writer);
         let are_replicated = !own_writes.is_empty() && own_writes.iter().all(|dot| state.stability.is_stable(dot));
 
         let next = state.salts.next();
         let max_writers = max_writers_for_local_write(cx.config);
-        let has_room = state.context.has_room_for_writer(max_writers, writer_of(*cx.me, next.current));
-        if are_replicated && has_peers(cx) && has_room { next } else { state.salts }
+        let has_capacity = state.context.has_writer_capacity(max_writers, writer_of(*cx.me, next.current));
+        if are_replicated && has_peers(cx) && has_capacity { next } else { state.salts }
     }
 }

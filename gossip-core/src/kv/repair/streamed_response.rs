@@ -13,7 +13,7 @@ use crate::time::Instant;
 
 /// The role of a section in a streamed response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::kv) enum Frame {
+pub(in crate::kv) enum ResponseSection {
     Opening,
     /// Writes, with their length in bytes.
     Writes(usize),

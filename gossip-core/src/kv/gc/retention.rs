@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::kv::KvMut;
-use crate::kv::data::remains::Remains;
+use crate::kv::data::dead_entries::DeadEntries;
 use crate::peer::Peer;
 use crate::time::Instant;
 
@@ -43,26 +43,26 @@ impl Retention {
         self.max_bytes = bytes.min(MAX_BYTES);
     }
 
-    fn is_exceeded(&self, remains: &Remains) -> bool {
-        remains.hidden_bytes() > self.max_bytes
+    fn is_exceeded(&self, dead_entries: &DeadEntries) -> bool {
+        dead_entries.expired_bytes() > self.max_bytes
     }
 
-    pub(in crate::kv) fn poll_timeout(&self, remains: &Remains) -> Option<Instant> {
+    pub(in crate::kv) fn poll_timeout(&self, dead_entries: &DeadEntries) -> Option<Instant> {
         if !cfg!(feature = "values") {
             return None;
         }
-        let (purgeable_at, _) = remains.oldest_hidden()?;
-        Some(if self.is_exceeded(remains) { purgeable_at } else { purgeable_at.max(self.review_at) })
+        let (purgeable_at, _) = dead_entries.oldest_expired()?;
+        Some(if self.is_exceeded(dead_entries) { purgeable_at } else { purgeable_at.max(self.review_at) })
     }
 
-    pub(in crate::kv) fn is_due(&self, remains: &Remains, now: Instant) -> bool {
-        self.poll_timeout(remains).is_some_and(|at| at <= now)
+    pub(in crate::kv) fn is_due(&self, dead_entries: &DeadEntries, now: Instant) -> bool {
+        self.poll_timeout(dead_entries).is_some_and(|at| at <= now)
     }
 }
 
 impl<P: Peer> KvMut<'_, P> {
     /// Purges expired entries, oldest first, that are no longer needed or that exceed the memory limit.
-    pub(in crate::kv) fn purge_hidden_keys(&mut self) {
+    pub(in crate::kv) fn purge_expired_entries(&mut self) {
         let now = self.cx.now;
         // Evictions can be frequent, so they skip the review, whose cost grows with the cluster size.
         let is_review = now >= self.state.retention.review_at;
@@ -74,10 +74,10 @@ impl<P: Peer> KvMut<'_, P> {
         }
 
         let mut dropped = Vec::new();
-        while let Some((_, oldest)) = state.store.remains().oldest_hidden().filter(|(at, _)| *at <= now) {
-            let all_know = knows_all_members && state.stability.has_heard_everyone_since(oldest.expires);
+        while let Some((_, oldest)) = state.store.dead_entries().oldest_expired().filter(|(at, _)| *at <= now) {
+            let all_know = knows_all_members && state.stability.have_all_synced_including_absent(oldest.expires);
             let is_needed = !all_know && now.since(oldest.expires) < cx.config.kv.tombstone_ttl;
-            if is_needed && !state.retention.is_exceeded(state.store.remains()) {
+            if is_needed && !state.retention.is_exceeded(state.store.dead_entries()) {
                 if is_review {
                     state.retention.review_at = now + WAIT_INTERVAL;
                 }

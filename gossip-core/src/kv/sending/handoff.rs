@@ -12,7 +12,7 @@ use crate::wire::kv::Seen;
 
 /// Tracks which handoff targets have confirmed this node's writes while it leaves.
 #[derive(Debug, Default)]
-pub(crate) struct WriteHandOver {
+pub(crate) struct WriteHandoff {
     /// The counter of the last write to hand off, or 0 if this node has written nothing.
     last_counter: u64,
     /// The targets that have confirmed all writes up to `last_counter`.
@@ -22,7 +22,7 @@ pub(crate) struct WriteHandOver {
     has_started_repair: bool,
 }
 
-impl WriteHandOver {
+impl WriteHandoff {
     /// Starts the handoff and flushes unsent writes immediately. Earlier receipts remain valid unless this node has
     /// written since.
     pub(crate) fn begin<P: Peer>(&mut self, cx: &Cx<'_, P>, kv: &mut KvState<P>) {

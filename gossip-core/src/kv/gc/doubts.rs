@@ -61,7 +61,7 @@ impl Doubts {
     }
 
     /// Whether either list contains a write by `writer`.
-    pub(in crate::kv) fn names(&self, writer: Identity) -> bool {
+    pub(in crate::kv) fn contains_writer(&self, writer: Identity) -> bool {
         self.lists().iter().any(|list| list.stretch(writer, 1) != (false, u64::MAX))
     }
 
@@ -143,7 +143,7 @@ impl DoubtList {
         }
 
         if self.growth > self.capacity || is_doubted && self.growth + runs > self.capacity {
-            self.forget_older_half();
+            self.rotate();
         }
         let [older_before, recent_before] = self.sizes();
         self.older = context_of(self.older.missing(writes));
@@ -168,7 +168,7 @@ impl DoubtList {
 
     fn set(&mut self, (writer, first, last): Range, is_doubted: bool) {
         if self.growth > self.capacity {
-            self.forget_older_half();
+            self.rotate();
         }
 
         let [older_before, recent_before] = self.sizes_of(writer);
@@ -187,7 +187,7 @@ impl DoubtList {
         }
     }
 
-    fn forget_older_half(&mut self) {
+    fn rotate(&mut self) {
         self.older = core::mem::take(&mut self.recent);
         self.growth = 0;
     }
@@ -232,13 +232,13 @@ pub(super) fn stretch(runs: &[(u64, u64)], counter: u64) -> (bool, u64) {
 
 impl<P: Peer> KvState<P> {
     /// Whether this node stores the write or knows that a later write superseded it.
-    pub(in crate::kv) fn is_sure(&self, dot: &Dot<Identity>) -> bool {
+    pub(in crate::kv) fn is_resolved(&self, dot: &Dot<Identity>) -> bool {
         self.context.contains(dot) && (!self.doubts.contains(dot) || self.store.holds(dot))
     }
 
     /// Grows the capacity of the lists with the store, so that they do not overflow if all keys expire simultaneously.
     pub(in crate::kv) fn reserve_doubts(&mut self) {
-        let needed = self.store.shown_writes() + self.store.shown_writers() * RUNS_PER_WRITER;
+        let needed = self.store.referenced_writes() + self.store.referenced_writers() * RUNS_PER_WRITER;
         for list in self.doubts.lists_mut() {
             list.capacity = list.capacity.max(needed);
         }
@@ -256,13 +256,13 @@ impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn doubt_skipped(&mut self, range: Range) {
         self.reserve_doubts();
         self.doubts.skipped.insert(range);
-        self.inquirer.futile_rounds = 0;
+        self.resolver.unsuccessful_rounds = 0;
     }
 
     /// Marks the writes of a discarded item as seen. Any that were not already resolved are recorded as in doubt.
-    pub(in crate::kv) fn pass_over(&mut self, cx: &Cx<'_, P>, item: &Item) {
+    pub(in crate::kv) fn mark_discarded(&mut self, cx: &Cx<'_, P>, item: &Item) {
         for dot in &item.dots() {
-            if !self.is_sure(dot) {
+            if !self.is_resolved(dot) {
                 self.mark_seen(cx, dot);
                 self.doubts.dropped.insert((dot.writer, dot.counter, dot.counter));
             }
@@ -302,7 +302,7 @@ mod tests {
     use crate::NodeId;
 
     #[test]
-    fn a_full_list_forgets_its_oldest_writes() {
+    fn full_list_evicts_its_oldest_writes() {
         let writer = Identity::new(NodeId::from_name("a"), 1);
         let mut list = Doubts::new(100).dropped;
         for counter in (2..=2000).step_by(2) {
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_that_are_doubted_again_and_again_stay_bounded() {
+    fn list_stays_bounded_under_repeated_inserts() {
         let writer = Identity::new(NodeId::from_name("a"), 1);
         let mut list = Doubts::new(100).skipped;
         for round in 1..=20 {
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_has_the_effect_of_single_changes() {
+    fn batch_update_matches_individual_updates() {
         let writers = ["a", "b"].map(|name| Identity::new(NodeId::from_name(name), 1));
         let mut lists = [(); 2].map(|()| DoubtList { changed: Some(Context::new()), ..Doubts::new(5000).dropped });
         for (step, is_doubted) in [(3, true), (5, true), (7, false), (2, true), (11, false)] {
@@ -336,7 +336,7 @@ mod tests {
             batch.runs().for_each(|(writer, first, last)| single.set((*writer, first, last), is_doubted));
             assert_eq!((batched.halves(), &batched.changed), (single.halves(), &single.changed));
             if step == 5 {
-                lists.iter_mut().for_each(DoubtList::forget_older_half);
+                lists.iter_mut().for_each(DoubtList::rotate);
             }
         }
     }
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_is_split_again_and_again_stays_bounded() {
+    fn list_stays_bounded_under_repeated_range_splits() {
         let writer = Identity::new(NodeId::from_name("a"), 1);
         let mut list = Doubts::new(100).skipped;
         list.insert((writer, 1, u64::MAX));

@@ -83,7 +83,7 @@ impl Stalemates {
 
 /// The limit that a key exceeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::kv) enum Limit {
+pub(in crate::kv) enum ExceededLimit {
     Entries,
     Writers,
     Size,
@@ -92,12 +92,12 @@ pub(in crate::kv) enum Limit {
 /// The checksums of large keys that were downloaded and then rejected.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Rejections {
-    by_checksum: BTreeMap<u64, Limit>,
+    by_checksum: BTreeMap<u64, ExceededLimit>,
     forget_at: Instant,
 }
 
 impl Rejections {
-    pub(in crate::kv) fn insert(&mut self, now: Instant, checksum: u64, limit: Limit, budget: &Budget) {
+    pub(in crate::kv) fn insert(&mut self, now: Instant, checksum: u64, limit: ExceededLimit, budget: &Budget) {
         if now >= self.forget_at {
             self.by_checksum.clear();
             self.forget_at = now + REJECTION_LIFETIME;
@@ -114,6 +114,6 @@ impl Rejections {
     /// Whether the key with this checksum would be rejected again.
     pub(in crate::kv) fn holds(&self, now: Instant, checksum: u64, is_store_full: bool) -> bool {
         let limit = self.by_checksum.get(&checksum).filter(|_| now < self.forget_at);
-        limit.is_some_and(|limit| *limit != Limit::Entries || is_store_full)
+        limit.is_some_and(|limit| *limit != ExceededLimit::Entries || is_store_full)
     }
 }

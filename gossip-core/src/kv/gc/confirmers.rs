@@ -31,25 +31,25 @@ use crate::protocol::Cx;
 /// bytes.
 const MIN_LEDGER_DISTANCE: usize = 2048;
 /// Space is considered low once the number of deleted counters exceeds `kv.max_entries` divided by this number.
-const PLACES_PER_DELETED_COUNTER: usize = 32;
+const ENTRIES_PER_DELETED_COUNTER: usize = 32;
 
 /// The other members that must confirm a deletion.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Witnesses {
+pub(super) enum Confirmers {
     Writers(Vec<NodeId>),
     All,
 }
 
 /// The conditions that determine the confirmers for all deleted counters in one key.
 #[derive(Clone, Copy)]
-pub(super) struct Situation {
-    pub(super) is_room_short: bool,
+pub(super) struct PurgeConditions {
+    pub(super) is_space_low: bool,
     is_near_ledger: bool,
     is_past_horizon: bool,
 }
 
 /// Whether a map has several deleted counters that together take up at least a quarter of the maximum value size.
-pub(super) fn is_cluttered<P>(cx: &Cx<'_, P>, deleted: &[DeletedCount<Identity>]) -> bool {
+pub(super) fn is_bloated<P>(cx: &Cx<'_, P>, deleted: &[DeletedCount<Identity>]) -> bool {
     let bytes: usize = deleted.iter().map(|count| count.bytes).sum();
     deleted.len() > 1 && bytes >= cx.config.kv.max_value.min(cx.budget.value) / 4
 }
@@ -62,34 +62,34 @@ pub(in crate::kv) fn may_be_running<P: Peer>(cx: &Cx<'_, P>, writer: Identity) -
 
 impl<P: Peer> KvMut<'_, P> {
     /// Evaluates the purge conditions for a key. `age` is the time since the whole key was deleted, if it was.
-    pub(super) fn situation(
+    pub(super) fn conditions(
         &self,
         content: &Content,
         deleted: &[DeletedCount<Identity>],
         age: Option<Duration>,
-    ) -> Situation {
+    ) -> PurgeConditions {
         let Self { state, cx, .. } = self;
         let used = state.store.size();
         let max_entries = cx.config.kv.max_entries;
         let is_half_full = used.keys >= max_entries / 2 || used.bytes >= cx.budget.keys / 2;
-        let has_many = state.store.deleted_counters() > max_entries / PLACES_PER_DELETED_COUNTER;
-        let is_crowded = state.is_crowded(cx);
+        let has_many = state.store.deleted_counters() > max_entries / ENTRIES_PER_DELETED_COUNTER;
+        let is_low_on_writer_slots = state.is_low_on_writer_slots(cx);
         let max_value = cx.config.kv.max_value.min(cx.budget.value);
         let is_large = content.size() + MIN_LEDGER_DISTANCE.max(max_value / 2) > max_value;
-        Situation {
-            is_room_short: is_half_full || has_many || is_crowded || is_cluttered(cx, deleted),
-            is_near_ledger: is_crowded || is_large || state.retiring.has_had_ledger,
+        PurgeConditions {
+            is_space_low: is_half_full || has_many || is_low_on_writer_slots || is_bloated(cx, deleted),
+            is_near_ledger: is_low_on_writer_slots || is_large || state.retirement.has_had_ledger,
             is_past_horizon: age.is_some_and(|age| age >= HORIZON),
         }
     }
 
     /// Returns the members that must confirm a deletion, or `None` if its record cannot be purged yet regardless of
     /// confirmations.
-    pub(super) fn witnesses(&self, count: &DeletedCount<Identity>, situation: Situation) -> Option<Witnesses> {
-        let Situation { is_room_short, is_near_ledger, is_past_horizon } = situation;
+    pub(super) fn confirmers(&self, count: &DeletedCount<Identity>, conditions: PurgeConditions) -> Option<Confirmers> {
+        let PurgeConditions { is_space_low, is_near_ledger, is_past_horizon } = conditions;
         // A member that is no longer in the member list may also write a ledger.
-        let mut needs_horizon = count.has_ledger || is_near_ledger && !is_room_short;
-        let mut needs_all = is_near_ledger || !is_room_short;
+        let mut needs_horizon = count.has_ledger || is_near_ledger && !is_space_low;
+        let mut needs_all = is_near_ledger || !is_space_low;
         let mut running = Vec::new();
         for writer in &count.writers {
             if may_be_running(&self.cx, *writer) {
@@ -102,9 +102,9 @@ impl<P: Peer> KvMut<'_, P> {
         }
 
         if is_past_horizon || !needs_all && !needs_horizon {
-            return Some(Witnesses::Writers(running));
+            return Some(Confirmers::Writers(running));
         }
         let knows_all = !self.state.is_joining && self.membership.absent_members() == 0;
-        (knows_all && !needs_horizon).then_some(Witnesses::All)
+        (knows_all && !needs_horizon).then_some(Confirmers::All)
     }
 }

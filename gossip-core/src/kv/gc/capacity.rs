@@ -12,7 +12,7 @@ use crate::budget::{Budget, KEY_SLOT_BYTES};
 use crate::identity::Identity;
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
-use crate::kv::data::lifetime::is_hidden;
+use crate::kv::data::lifetime::is_expired_entry;
 use crate::kv::data::size::Size;
 use crate::kv::data::store::Store;
 use crate::kv::{KvError, KvState, Scope};
@@ -24,12 +24,12 @@ const RUNS_PER_WRITER: usize = 4;
 /// The number of reserved keys that each member may own.
 const RESERVED_KEYS_PER_MEMBER: usize = 3;
 /// Maximum number of dead entries that one eviction scan may skip.
-const MAX_PASSED_OVER: usize = 512;
+const MAX_SKIPPED: usize = 512;
 
 /// The origin of a write. The discriminant is how many sixteenths of the store's memory budget such writes may fill.
 /// The limit is higher for remote writes, so that any local write also fits on all members with the same budget.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::kv) enum Claim {
+pub(in crate::kv) enum WriteOrigin {
     Local = 14,
     Remote = 15,
 }
@@ -53,50 +53,50 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Whether the memory budget allows a new key from another member with a value of `len` bytes.
-    pub(crate) fn has_room_for_remote(&self, budget: &Budget, len: usize) -> bool {
-        self.store.size().bytes + len + KEY_SLOT_BYTES <= budget.keys / 16 * Claim::Remote as usize
+    pub(crate) fn has_capacity_for_remote(&self, budget: &Budget, len: usize) -> bool {
+        self.store.size().bytes + len + KEY_SLOT_BYTES <= budget.keys / 16 * WriteOrigin::Remote as usize
     }
 
-    /// Fails if storing `item` under `key` would exceed the store's capacity. Call [`Self::trim_remains`] after
+    /// Fails if storing `item` under `key` would exceed the store's capacity. Call [`Self::trim_dead_entries`] after
     /// storing it.
-    pub(in crate::kv) fn claim_room(
+    pub(in crate::kv) fn ensure_capacity(
         &mut self,
         cx: &Cx<'_, P>,
-        claim: Claim,
+        origin: WriteOrigin,
         key: &Key,
         item: &Item,
     ) -> Result<(), KvError> {
         let growth = self.store.growth(key, item);
-        let is_remains = item.is_deletion() || is_hidden(item, cx.now);
+        let is_dead = item.is_deletion() || is_expired_entry(item, cx.now);
         // A deletion may need extra space, because the record of a deleted counter can be slightly larger than the
         // counter itself.
-        let may_grow = claim == Claim::Local || self.store.size().bytes + growth.bytes <= cx.budget.keys;
-        let is_deletion = growth.keys == 0 && (is_remains || !item.is_visible() && may_grow);
-        let needs_no_room = is_deletion || is_remains && claim == Claim::Remote;
-        if needs_no_room || key.is_reserved() && self.has_reserved_room(cx, key, growth) {
+        let may_grow = origin == WriteOrigin::Local || self.store.size().bytes + growth.bytes <= cx.budget.keys;
+        let is_deletion = growth.keys == 0 && (is_dead || !item.is_visible() && may_grow);
+        let needs_no_space = is_deletion || is_dead && origin == WriteOrigin::Remote;
+        if needs_no_space || key.is_reserved() && self.has_reserved_capacity(cx, key, growth) {
             return Ok(());
         }
-        self.claim_growth(cx, claim, growth, usize::from(!self.store.contains(key)))
+        self.ensure_capacity_for_growth(cx, origin, growth, usize::from(!self.store.contains(key)))
     }
 
     /// Fails if the keys with content cannot grow by `growth`. `unknown_keys` is the number of new keys that do not
     /// replace a dead entry.
-    pub(in crate::kv) fn claim_growth(
+    pub(in crate::kv) fn ensure_capacity_for_growth(
         &mut self,
         cx: &Cx<'_, P>,
-        claim: Claim,
+        origin: WriteOrigin,
         growth: Size,
         unknown_keys: usize,
     ) -> Result<(), KvError> {
         // If this node is rejecting keys, other members have filled its store. Let it use the whole budget so that it
         // can still write.
-        let sixteenths = if claim == Claim::Local && self.has_refused_keys() { 16 } else { claim as usize };
+        let sixteenths = if origin == WriteOrigin::Local && self.has_refused_keys() { 16 } else { origin as usize };
         // Renewing a key or removing an element may add a few bytes, so existing keys may use an extra 1/32 of the
         // budget.
         let margin = if growth.keys == 0 && sixteenths < 16 { cx.budget.keys / 32 } else { 0 };
         let mut max_entries = cx.config.kv.max_entries;
         let mut used = self.store.size();
-        if claim == Claim::Remote {
+        if origin == WriteOrigin::Remote {
             // Exclude the reserved keys, because the writer may have received them only after it made this write.
             max_entries = max_entries.saturating_add(self.store.reserved().keys.min(max_reserved_keys(cx)));
             used.bytes -= self.store.reserved().bytes.min(cx.budget.keys / 16);
@@ -110,11 +110,11 @@ impl<P: Peer> KvState<P> {
 
         // Evict dead entries. Any that still take up the space afterwards are deletions that have not been replicated
         // yet.
-        self.trim_remains(cx, unknown_keys);
+        self.trim_dead_entries(cx, unknown_keys);
         if unknown_keys > 0 && self.store.len() + unknown_keys > max_entries {
             return Err(KvError::Full { max: max_entries });
         }
-        if growth.bytes > 0 && used.bytes + self.store.remains().bytes() > cx.budget.keys {
+        if growth.bytes > 0 && used.bytes + self.store.dead_entries().bytes() > cx.budget.keys {
             return Err(KvError::OverBudget { max: cx.budget.keys });
         }
         Ok(())
@@ -122,18 +122,18 @@ impl<P: Peer> KvState<P> {
 
     /// Whether a reserved key fits in the sixteenth of the budget that is available to such keys even if the store is
     /// full. The single shared reserved key always fits.
-    fn has_reserved_room(&self, cx: &Cx<'_, P>, key: &Key, growth: Size) -> bool {
+    fn has_reserved_capacity(&self, cx: &Cx<'_, P>, key: &Key, growth: Size) -> bool {
         let used = self.store.reserved();
         let shared_bytes = if key.scope() == Scope::Shared { cx.budget.value } else { 0 };
         let max_bytes = (cx.budget.keys / 16).saturating_add(shared_bytes);
         (used.keys + growth.keys <= max_reserved_keys(cx) || shared_bytes > 0) && used.bytes + growth.bytes <= max_bytes
     }
 
-    /// Evicts the oldest dead entries until the store is within its limits and has capacity for `further_keys` more
+    /// Evicts the oldest dead entries until the store is within its limits and has capacity for `extra_keys` more
     /// keys.
-    pub(in crate::kv) fn trim_remains(&mut self, cx: &Cx<'_, P>, further_keys: usize) {
-        while self.store.len() + further_keys > cx.config.kv.max_entries || self.store.memory() > cx.budget.keys {
-            if !self.forget_oldest(cx, 1, &|_| true) {
+    pub(in crate::kv) fn trim_dead_entries(&mut self, cx: &Cx<'_, P>, extra_keys: usize) {
+        while self.store.len() + extra_keys > cx.config.kv.max_entries || self.store.memory() > cx.budget.keys {
+            if !self.evict_oldest(cx, 1, &|_| true) {
                 return;
             }
         }
@@ -142,20 +142,20 @@ impl<P: Peer> KvState<P> {
     /// Evicts up to `count` of the oldest dead entries whose heads all satisfy `selects`, and returns whether any
     /// were evicted. A deletion is retained until it has been sent, and while the application is waiting for its
     /// acknowledgements.
-    pub(in crate::kv) fn forget_oldest(
+    pub(in crate::kv) fn evict_oldest(
         &mut self,
         cx: &Cx<'_, P>,
         count: usize,
         selects: &dyn Fn(&Dot<Identity>) -> bool,
     ) -> bool {
-        let may_go = |head: &Dot<Identity>| selects(head) && !self.is_unsent(cx, head) && !self.awaiting.has(head);
-        let oldest = self.store.remains().oldest_first().take(count + MAX_PASSED_OVER);
-        let selected = oldest.filter(|remnant| remnant.open().heads().iter().all(may_go)).take(count);
+        let may_go = |head: &Dot<Identity>| selects(head) && !self.is_unsent(cx, head) && !self.pending_acks.has(head);
+        let oldest = self.store.dead_entries().oldest_first().take(count + MAX_SKIPPED);
+        let selected = oldest.filter(|dead_entry| dead_entry.open().heads().iter().all(may_go)).take(count);
         let mut keys: Vec<Key> = Vec::new();
-        for remnant in selected {
-            keys.push(remnant.key.clone());
+        for dead_entry in selected {
+            keys.push(dead_entry.key.clone());
         }
-        keys.iter().for_each(|key| self.forget_remains(cx, key));
+        keys.iter().for_each(|key| self.remove_dead_entry(cx, key));
         !keys.is_empty()
     }
 }

@@ -15,7 +15,7 @@ const MAX_FURTHER: u64 = u64::MAX >> 2;
 
 impl<P: Peer> KvState<P> {
     /// Encodes the status of as many of the requested writes as fit in the packet. `fingerprint` is the requester's.
-    pub(super) fn write_fates(
+    pub(super) fn write_status_response(
         &self,
         number: u32,
         fingerprint: u64,
@@ -33,10 +33,10 @@ impl<P: Peer> KvState<P> {
         section.items(|list| {
             let Some(run) = rest.filter(|_| steps < MAX_STEPS) else { return Ok(false) };
             let limit = run.last.min(run.first.saturating_add(MAX_FURTHER));
-            let (fate, mut last) = self.fate_from(run.writer, run.first, is_same);
+            let (fate, mut last) = self.status_from(run.writer, run.first, is_same);
             steps += 1;
             while last < limit && steps < MAX_STEPS {
-                let (next_fate, next_last) = self.fate_from(run.writer, last + 1, is_same);
+                let (next_fate, next_last) = self.status_from(run.writer, last + 1, is_same);
                 if next_fate != fate {
                     break;
                 }
@@ -53,9 +53,9 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Returns the status of a write, and a counter up to which the writer's subsequent writes have the same status.
-    fn fate_from(&self, writer: Identity, counter: u64, is_same: bool) -> (Fate, u64) {
-        let before_shown = match self.store.next_shown(writer, counter) {
-            Some((shown, _)) if shown > counter => shown - 1,
+    fn status_from(&self, writer: Identity, counter: u64, is_same: bool) -> (Fate, u64) {
+        let before_referenced = match self.store.next_referenced(writer, counter) {
+            Some((referenced, _)) if referenced > counter => referenced - 1,
             // The fingerprints match, so the requester stores this write too and can stop tracking it.
             Some((_, Fate::Held)) if is_same => return (Fate::Gone, counter),
             Some((_, fate)) => return (fate, counter),
@@ -69,6 +69,6 @@ impl<P: Peer> KvState<P> {
             (false, true) => Fate::Gone,
             (false, false) => Fate::Unknown,
         };
-        (fate, before_shown.min(seen_through).min(skipped_through).min(dropped_through))
+        (fate, before_referenced.min(seen_through).min(skipped_through).min(dropped_through))
     }
 }

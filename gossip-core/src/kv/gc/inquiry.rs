@@ -16,12 +16,12 @@ use gossip_collections::backoff;
 use gossip_crdt::{Context, Dot};
 
 use super::doubts::{DoubtList, MIN_CAPACITY};
-use super::fates::MAX_STEPS;
+use super::write_status::MAX_STEPS;
 use crate::identity::{Identity, NodeId};
 use crate::kv::KvState;
 use crate::kv::data::context::max_writers;
 use crate::kv::repair::coverage::Coverage;
-use crate::kv::repair::pull::{Span, patience};
+use crate::kv::repair::pull::{Span, response_timeout};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
@@ -30,15 +30,15 @@ use crate::wire::kv::inquiry::{Fate, Inquiry, Run, Stretch};
 use crate::wire::{List, NoSpace, Writer, tag};
 
 /// The minimum interval between rounds. It doubles after each unsuccessful round, up to `MAX_DOUBLINGS` times.
-const PAUSE: Duration = Duration::from_secs(2);
+const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_DOUBLINGS: u32 = 7;
 /// A round with a member whose fingerprint differs transfers the whole causal context. To limit bandwidth, the round is
 /// delayed by this much per byte of the context.
-const PAUSE_PER_BYTE: Duration = Duration::from_millis(8);
+const DELAY_PER_BYTE: Duration = Duration::from_millis(8);
 /// The number of timeouts, waiting either for a response or for the member's writes, after which a round is abandoned.
-const TRIES: u8 = 6;
+const MAX_ATTEMPTS: u8 = 6;
 /// A round stops sending status requests after this time.
-const MAX_ASKING_TIME: Duration = Duration::from_secs(60);
+const MAX_REQUEST_TIME: Duration = Duration::from_secs(60);
 /// Maximum number of counter ranges in a request.
 const MAX_RUNS: usize = 32;
 /// A request coalesces counter ranges of the same writer that are at most this far apart.
@@ -64,21 +64,21 @@ pub(crate) enum Intent {
 }
 
 #[derive(Debug)]
-pub(in crate::kv) struct Inquirer<P> {
+pub(in crate::kv) struct DoubtResolver<P> {
     round: Option<Box<Round<P>>>,
     /// When the last round ended, or when a probe last arrived while there were no skipped writes.
     idle_since: Instant,
     /// The number of rounds started since a write was last skipped, which determines the backoff.
-    pub(super) futile_rounds: u32,
+    pub(super) unsuccessful_rounds: u32,
     /// Whether the current packet indicates that its sender has doubts. `has_read_inquiry` limits each packet to
     /// one inquiry section.
     sender_doubts: bool,
     has_read_inquiry: bool,
 }
 
-impl<P> Inquirer<P> {
+impl<P> DoubtResolver<P> {
     pub(in crate::kv) fn new(now: Instant) -> Self {
-        Self { round: None, idle_since: now, futile_rounds: 0, sender_doubts: false, has_read_inquiry: false }
+        Self { round: None, idle_since: now, unsuccessful_rounds: 0, sender_doubts: false, has_read_inquiry: false }
     }
 
     pub(in crate::kv) fn end_packet(&mut self) {
@@ -120,36 +120,38 @@ impl<P: Peer> KvState<P> {
     /// Whether this node's probes must indicate that it has doubts. Expired entries count too, because they are
     /// excluded from the fingerprint although their writes have not been superseded.
     pub(in crate::kv) fn has_doubts(&self) -> bool {
-        !self.doubts.is_empty() || self.store.remains().hidden() > 0
+        !self.doubts.is_empty() || self.store.dead_entries().expired() > 0
     }
 
-    pub(crate) fn hear_doubting(&mut self) {
-        self.inquirer.sender_doubts = true;
+    pub(crate) fn handle_doubting(&mut self) {
+        self.resolver.sender_doubts = true;
     }
 
     /// Resolves doubts, or starts or continues a round, after a probe from `member`. `is_same` is true if the
     /// member's fingerprint equals this node's.
-    pub(in crate::kv) fn inquire(&mut self, cx: &mut Cx<'_, P>, member: &P, is_same: bool) {
-        if is_same && !self.inquirer.sender_doubts && !self.doubts.is_empty() {
+    pub(in crate::kv) fn resolve_doubts(&mut self, cx: &mut Cx<'_, P>, member: &P, is_same: bool) {
+        if is_same && !self.resolver.sender_doubts && !self.doubts.is_empty() {
             self.doubts.lists_mut().into_iter().for_each(DoubtList::clear);
         }
         if self.doubts.skipped.is_empty() || self.has_refused_keys() {
-            self.inquirer.round = None;
-            self.inquirer.idle_since = cx.now;
+            self.resolver.round = None;
+            self.resolver.idle_since = cx.now;
             return;
         }
-        if self.inquirer.round.is_some() {
+        if self.resolver.round.is_some() {
             return self.continue_round(cx);
         }
 
-        let pause = match (is_same, self.inquirer.futile_rounds) {
+        let delay = match (is_same, self.resolver.unsuccessful_rounds) {
             (true, 0) => Duration::ZERO,
-            (true, rounds) => backoff(PAUSE, rounds, MAX_DOUBLINGS),
-            (false, rounds) => backoff(PAUSE, rounds, MAX_DOUBLINGS) + PAUSE_PER_BYTE * self.context.size() as u32,
+            (true, rounds) => backoff(ROUND_INTERVAL, rounds, MAX_DOUBLINGS),
+            (false, rounds) => {
+                backoff(ROUND_INTERVAL, rounds, MAX_DOUBLINGS) + DELAY_PER_BYTE * self.context.size() as u32
+            }
         };
-        if cx.now >= self.inquirer.idle_since + pause {
-            self.inquirer.futile_rounds = self.inquirer.futile_rounds.saturating_add(1);
-            self.inquirer.round = Some(Box::new(Round {
+        if cx.now >= self.resolver.idle_since + delay {
+            self.resolver.unsuccessful_rounds = self.resolver.unsuccessful_rounds.saturating_add(1);
+            self.resolver.round = Some(Box::new(Round {
                 with: member.clone(),
                 number: cx.rng.u32(),
                 open: runs_of(&self.doubts.skipped),
@@ -165,8 +167,8 @@ impl<P: Peer> KvState<P> {
 
     /// Finishes the current round if possible, and otherwise sends its next request if one is due.
     fn continue_round(&mut self, cx: &mut Cx<'_, P>) {
-        let Some(mut round) = self.inquirer.round.take() else { return };
-        self.inquirer.idle_since = cx.now;
+        let Some(mut round) = self.resolver.round.take() else { return };
+        self.resolver.idle_since = cx.now;
         round.coverage.update(&self.context);
         if round.open.is_empty() && (round.settled.is_empty() || round.coverage.is_complete()) {
             round.settled.runs().for_each(|(writer, first, last)| self.doubts.skipped.remove((*writer, first, last)));
@@ -174,18 +176,18 @@ impl<P: Peer> KvState<P> {
         }
 
         if cx.now >= round.retry_at {
-            if round.tries == TRIES {
+            if round.tries == MAX_ATTEMPTS {
                 return;
             }
             round.tries += 1;
-            round.retry_at = cx.now + patience(cx, &round.with).max(cx.config.kv.sync_interval);
+            round.retry_at = cx.now + response_timeout(cx, &round.with).max(cx.config.kv.sync_interval);
             if !round.open.is_empty() {
                 self.send_inquiry(cx, &round.with, Intent::AskFates);
             } else if let Some(span) = round.coverage.unlisted() {
                 self.send_inquiry(cx, &round.with, Intent::AskPage(span.after));
             }
         }
-        self.inquirer.round = Some(round);
+        self.resolver.round = Some(round);
     }
 
     pub(in crate::kv) fn send_inquiry(&mut self, cx: &mut Cx<'_, P>, to: &P, intent: Intent) {
@@ -193,7 +195,7 @@ impl<P: Peer> KvState<P> {
     }
 
     pub(crate) fn handle_inquiry(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, body: &[u8]) {
-        let is_repeated = core::mem::replace(&mut self.inquirer.has_read_inquiry, true);
+        let is_repeated = core::mem::replace(&mut self.resolver.has_read_inquiry, true);
         if !cx.config.kv.enabled || !from.is_known() || is_repeated {
             return;
         }
@@ -202,7 +204,9 @@ impl<P: Peer> KvState<P> {
                 let runs = runs.iter().take(cx.budget.cap(MAX_RUNS)).collect();
                 self.send_inquiry(cx, from.addr, Intent::Fates { number, fingerprint, runs });
             }
-            Ok(Inquiry::Fates { number, is_same, stretches }) => self.take_fates(cx, from, number, is_same, stretches),
+            Ok(Inquiry::Fates { number, is_same, stretches }) => {
+                self.handle_status_response(cx, from, number, is_same, stretches)
+            }
             Ok(Inquiry::AskPage { after }) => {
                 let last_writer = Identity::new(NodeId::from_bytes([u8::MAX; 16]), u64::MAX);
                 self.send_context(cx, from.addr.clone(), Span { after, through: Some(last_writer) }, true);
@@ -210,14 +214,14 @@ impl<P: Peer> KvState<P> {
             #[cfg(feature = "values")]
             Ok(Inquiry::AskHeads { number, keys }) => self.confirm_heads(cx, from, number, keys),
             #[cfg(feature = "values")]
-            Ok(Inquiry::Heads { number, keys }) => self.take_heads(cx, from, number, keys),
+            Ok(Inquiry::Heads { number, keys }) => self.handle_confirmation(cx, from, number, keys),
             #[cfg(not(feature = "values"))]
             Ok(_) => (),
             Err(_) => cx.stats.kv_malformed += 1,
         }
     }
 
-    fn take_fates(
+    fn handle_status_response(
         &mut self,
         cx: &mut Cx<'_, P>,
         from: &Source<'_, P>,
@@ -226,7 +230,7 @@ impl<P: Peer> KvState<P> {
         stretches: List<'_, Stretch>,
     ) {
         let is_asked = |round: &mut Box<Round<P>>| round.with == *from.addr && round.number == number;
-        let Some(mut round) = self.inquirer.round.take_if(is_asked) else { return };
+        let Some(mut round) = self.resolver.round.take_if(is_asked) else { return };
         let mut dropped = Context::new();
         let mut steps = 0..MAX_STEPS;
         for Stretch { fate, further } in stretches.iter() {
@@ -250,23 +254,23 @@ impl<P: Peer> KvState<P> {
         dropped.runs().for_each(|(writer, first, last)| self.doubts.dropped.insert((*writer, first, last)));
         round.settled.join(&dropped);
 
-        if round.settled.len() > cx.budget.cap_small(MIN_CAPACITY) || cx.now >= round.began + MAX_ASKING_TIME {
+        if round.settled.len() > cx.budget.cap_small(MIN_CAPACITY) || cx.now >= round.began + MAX_REQUEST_TIME {
             round.open.clear();
         }
         if is_same && round.open.is_empty() {
             round.coverage.complete();
         }
         round.number = number.wrapping_add(1);
-        self.inquirer.round = Some(round);
+        self.resolver.round = Some(round);
         self.continue_round(cx);
     }
 
     /// Records a page of the other member's causal context. Pages that arrive before the last status response are
     /// ignored, because they may not include the superseding writes.
-    pub(in crate::kv) fn note_inquired_page(&mut self, cx: &mut Cx<'_, P>, from: &P, page: &ContextPage<'_>) {
+    pub(in crate::kv) fn record_inquired_page(&mut self, cx: &mut Cx<'_, P>, from: &P, page: &ContextPage<'_>) {
         let is_asked = |round: &&mut Box<Round<P>>| round.with == *from && round.open.is_empty();
-        let Some(round) = self.inquirer.round.as_mut().filter(is_asked) else { return };
-        if round.coverage.note_page(page, max_writers(cx.config, cx.budget)) {
+        let Some(round) = self.resolver.round.as_mut().filter(is_asked) else { return };
+        if round.coverage.add_page(page, max_writers(cx.config, cx.budget)) {
             round.tries = 0;
             round.retry_at = cx.now;
             self.continue_round(cx);
@@ -275,8 +279,10 @@ impl<P: Peer> KvState<P> {
 
     pub(in crate::kv) fn write_inquiry(&self, intent: &Intent, packet: &mut Writer<'_>) {
         _ = packet.section(tag::KV_INQUIRY, |section| match intent {
-            Intent::AskFates => self.write_doubts(section),
-            Intent::Fates { number, fingerprint, runs } => self.write_fates(*number, *fingerprint, runs, section),
+            Intent::AskFates => self.write_status_request(section),
+            Intent::Fates { number, fingerprint, runs } => {
+                self.write_status_response(*number, *fingerprint, runs, section)
+            }
             Intent::AskPage(after) => {
                 section.u8(Inquiry::ASK_PAGE)?;
                 let Some(after) = after else { return Ok(()) };
@@ -290,8 +296,8 @@ impl<P: Peer> KvState<P> {
         });
     }
 
-    fn write_doubts(&self, section: &mut Writer<'_>) -> Result<(), NoSpace> {
-        let round = self.inquirer.round.as_ref().ok_or(NoSpace)?;
+    fn write_status_request(&self, section: &mut Writer<'_>) -> Result<(), NoSpace> {
+        let round = self.resolver.round.as_ref().ok_or(NoSpace)?;
         section.u8(Inquiry::ASK_FATES)?;
         section.u32(round.number)?;
         section.u64(self.fingerprint())?;

@@ -1,7 +1,7 @@
 //! Reclaims the space used by deleted counters and sketches.
 //!
 //! Deleting a counter leaves a *deletion record* of each writer's total. The member that deleted it sends the key's
-//! heads (latest writes) to the [confirmers](super::witnesses), which respond with their own heads. Once both sides
+//! heads (latest writes) to the [confirmers](super::confirmers), which respond with their own heads. Once both sides
 //! have merged each other's heads, no count depends on the record, and another write, the *purge*, removes it on all
 //! members. Other members occasionally take over this work.
 
@@ -12,13 +12,13 @@ use core::time::Duration;
 use gossip_collections::{BTreeMap, BTreeSet};
 use gossip_crdt::{Codec, Context, Dot, Reader, Value as _};
 
+use super::confirmers::{Confirmers, is_bloated};
 use super::inquiry::Intent;
-use super::witnesses::{Witnesses, is_cluttered};
 use crate::identity::{Identity, NodeId};
-use crate::kv::data::item::{Held, Item};
+use crate::kv::data::item::{Item, StoredItem};
 use crate::kv::data::key::Key;
-use crate::kv::data::lifetime::{age, is_hidden};
-use crate::kv::repair::pull::patience;
+use crate::kv::data::lifetime::{age, is_expired_entry};
+use crate::kv::repair::pull::response_timeout;
 use crate::kv::{Content, KvMut, KvState, Scope, WriteOptions};
 use crate::membership::Status;
 use crate::peer::Peer;
@@ -35,11 +35,11 @@ const MIN_AGE: Duration = Duration::from_secs(10);
 const TAKEOVER_INTERVAL: Duration = Duration::from_secs(10);
 /// A confirmer that ignores this many requests is not queried again for `UNRESPONSIVE_BACKOFF`. Versions up to
 /// 0.1.4 never respond.
-const TRIES: u8 = 6;
-const SILENCE: Duration = Duration::from_secs(60);
-/// Maximum number of keys examined per scan. `MAX_ASKED` is the maximum number of confirmers queried concurrently.
-const MAX_SEARCHED: usize = 256;
-const MAX_ASKED: usize = 64;
+const MAX_ATTEMPTS: u8 = 6;
+const UNRESPONSIVE_BACKOFF: Duration = Duration::from_secs(60);
+/// Maximum number of keys examined per scan. `MAX_QUERIED` is the maximum number of confirmers queried concurrently.
+const MAX_SCANNED: usize = 256;
+const MAX_QUERIED: usize = 64;
 /// Maximum number of heads per key in a request.
 const MAX_HEADS: usize = 16;
 /// The encoded size of a key in a request, excluding its name and heads. `HEAD_BYTES` is the size of each head.
@@ -51,14 +51,14 @@ pub(in crate::kv) struct Purger {
     /// The keys that hold a deleted counter, or a map in which deleted counters take up significant space.
     keys: BTreeSet<Key>,
     /// The last key that the current scan has examined.
-    searched: Option<Key>,
+    scan_cursor: Option<Key>,
     /// Whether the current scan includes other members' deletions. `takeover_at` is when the next such scan starts.
     takes_over: bool,
     takeover_at: Instant,
     due: Instant,
     /// The sequence number of the outstanding request. `checks` lists the keys in it.
     number: u32,
-    checks: Vec<Check>,
+    checks: Vec<PendingPurge>,
     /// The confirmers that have not responded yet, each with the number of attempts. They are identified by generation
     /// too, because a restarted member cannot confirm on behalf of its previous run.
     unanswered: Vec<(Identity, u8)>,
@@ -69,11 +69,11 @@ pub(in crate::kv) struct Purger {
 
 /// The confirmation state of one key in the outstanding request.
 #[derive(Debug)]
-struct Check {
+struct PendingPurge {
     key: Key,
     heads: Vec<Dot<Identity>>,
     /// For each deleted counter in the key, its writes and the members that must confirm its deletion.
-    counts: Vec<(Context<Identity>, Witnesses)>,
+    counts: Vec<(Context<Identity>, Confirmers)>,
     confirmed_by: BTreeSet<NodeId>,
     /// The heads reported by the members in `confirmed_by`.
     their_heads: BTreeSet<Dot<Identity>>,
@@ -91,9 +91,9 @@ impl Purger {
     }
 
     /// Adds a changed key to the purge candidates, or removes it if it no longer qualifies.
-    pub(in crate::kv) fn watch<P>(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
+    pub(in crate::kv) fn track<P>(&mut self, cx: &Cx<'_, P>, key: &Key, item: &Item) {
         let deleted = item.content().deleted_counts();
-        if !deleted.is_empty() && (!item.is_visible() || is_cluttered(cx, &deleted) && !is_hidden(item, cx.now)) {
+        if !deleted.is_empty() && (!item.is_visible() || is_bloated(cx, &deleted) && !is_expired_entry(item, cx.now)) {
             self.keys.insert(key.clone());
         } else {
             self.keys.remove(key);
@@ -146,13 +146,13 @@ impl<P: Peer> KvState<P> {
     ) {
         let has_merged = |listed: &KeyHeads<'_>| {
             let covers = |head: &Dot<Identity>| match self.store.get(&key_of(listed)) {
-                Some(Held::Rich(item)) => item.covers(head),
+                Some(StoredItem::Rich(item)) => item.covers(head),
                 // This node holds no counter total for the key, or only an expired one.
                 _ => true,
             };
             heads_of(listed).is_some_and(|heads| heads.iter().all(covers))
         };
-        let keys = keys.iter().take(MAX_ASKED).filter(has_merged).map(|listed| key_of(&listed)).collect();
+        let keys = keys.iter().take(MAX_QUERIED).filter(has_merged).map(|listed| key_of(&listed)).collect();
         self.send_inquiry(cx, from.addr, Intent::Heads { number, keys });
     }
 
@@ -167,13 +167,13 @@ impl<P: Peer> KvState<P> {
         let mut keys = keys.iter();
         section.items(|list| {
             let Some(key) = keys.next() else { return Ok(false) };
-            write_heads(key, &self.store.get(key).map_or_else(|| self.store.dots(key), Held::heads), list)
+            write_heads(key, &self.store.get(key).map_or_else(|| self.store.dots(key), StoredItem::heads), list)
         });
         Ok(())
     }
 
     /// Handles a confirmer's response.
-    pub(super) fn take_heads(
+    pub(super) fn handle_confirmation(
         &mut self,
         cx: &Cx<'_, P>,
         from: &Source<'_, P>,
@@ -181,21 +181,21 @@ impl<P: Peer> KvState<P> {
         keys: List<'_, KeyHeads<'_>>,
     ) {
         let purger = &mut self.purger;
-        let asked = purger.unanswered.iter().rposition(|(witness, _)| *witness == from.sender);
+        let asked = purger.unanswered.iter().rposition(|(confirmer, _)| *confirmer == from.sender);
         let Some(index) = asked.filter(|_| number == purger.number) else { return };
         purger.unanswered.swap_remove(index);
 
-        for listed in keys.iter().take(MAX_ASKED) {
+        for listed in keys.iter().take(MAX_QUERIED) {
             let key = key_of(&listed);
             let Some(check) = purger.checks.iter_mut().find(|check| check.key == key) else { continue };
-            if let Some(heads) = heads_of(&listed).filter(|heads| check.their_heads.len() + heads.len() <= MAX_SEARCHED)
+            if let Some(heads) = heads_of(&listed).filter(|heads| check.their_heads.len() + heads.len() <= MAX_SCANNED)
             {
                 check.confirmed_by.insert(from.sender.id);
                 check.their_heads.extend(heads);
             }
         }
         // The latest writes to a frequently updated map may still be in flight.
-        let has_all = |check: &Check| check.their_heads.iter().all(|head| self.context.contains(head));
+        let has_all = |check: &PendingPurge| check.their_heads.iter().all(|head| self.context.contains(head));
         if purger.unanswered.is_empty() && purger.checks.iter().all(has_all) {
             purger.due = cx.now;
         }
@@ -205,15 +205,15 @@ impl<P: Peer> KvState<P> {
 impl<P: Peer> KvMut<'_, P> {
     /// Purges the deleted counters in `content` that need no confirmation from other members, but only if space is
     /// low.
-    pub(in crate::kv) fn purge_unwitnessed(&self, content: &mut Content) {
+    pub(in crate::kv) fn purge_unconfirmed(&self, content: &mut Content) {
         let deleted = content.deleted_counts();
-        let situation = (!deleted.is_empty()).then(|| self.situation(content, &deleted, None));
-        let Some(situation) = situation.filter(|situation| situation.is_room_short) else { return };
+        let conditions = (!deleted.is_empty()).then(|| self.conditions(content, &deleted, None));
+        let Some(conditions) = conditions.filter(|conditions| conditions.is_space_low) else { return };
         let mut dots = Context::new();
         for count in &deleted {
-            match self.witnesses(count, situation) {
-                Some(Witnesses::Writers(writers)) if writers.is_empty() => dots.join(&count.dots),
-                Some(Witnesses::All) if self.cx.table.len() == 1 => dots.join(&count.dots),
+            match self.confirmers(count, conditions) {
+                Some(Confirmers::Writers(writers)) if writers.is_empty() => dots.join(&count.dots),
+                Some(Confirmers::All) if self.cx.table.len() == 1 => dots.join(&count.dots),
                 _ => (),
             }
         }
@@ -229,21 +229,21 @@ impl<P: Peer> KvMut<'_, P> {
         if self.state.purger.unanswered.is_empty() {
             let has_asked = !self.state.purger.checks.is_empty();
             self.purge_confirmed();
-            if !has_asked || self.state.purger.searched.is_some() {
-                self.search();
+            if !has_asked || self.state.purger.scan_cursor.is_some() {
+                self.scan();
             }
         }
-        self.ask_witnesses();
+        self.request_confirmations();
         if self.state.purger.unanswered.is_empty() {
             self.purge_confirmed();
         }
     }
 
     /// Scans for deleted counters to include in the next confirmation request.
-    fn search(&mut self) {
+    fn scan(&mut self) {
         let Self { state, cx, .. } = self;
         let purger = &mut state.purger;
-        if purger.searched.is_none() {
+        if purger.scan_cursor.is_none() {
             purger.takes_over = cx.now >= purger.takeover_at;
             if purger.takes_over {
                 purger.takeover_at = cx.now + TAKEOVER_INTERVAL * (1 + cx.rng.below(2 * cx.table.live().len()) as u32);
@@ -251,46 +251,47 @@ impl<P: Peer> KvMut<'_, P> {
         }
         purger.silent_until.retain(|_, until| *until > cx.now);
         let members = cx.table.rows().filter(|row| row.member.id != cx.me.id && row.status != Status::Left);
-        let answers: BTreeMap<NodeId, bool> = members
+        let responsive: BTreeMap<NodeId, bool> = members
             .map(|row| (row.member.id, row.status.is_live() && !purger.silent_until.contains_key(&row.member)))
             .collect();
-        purger.members = answers.len();
+        purger.members = responsive.len();
         purger.number = purger.number.wrapping_add(1);
 
-        let mut room = cx.config.transport.datagram_mtu * 3 / 4;
+        let mut bytes_left = cx.config.transport.datagram_mtu * 3 / 4;
         let mut asked = BTreeSet::new();
-        for _ in 0..self.cx.budget.cap(MAX_SEARCHED) {
+        for _ in 0..self.cx.budget.cap(MAX_SCANNED) {
             let purger = &mut self.state.purger;
-            let after = purger.searched.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-            purger.searched = purger.keys.range::<Key, _>((after, Bound::Unbounded)).next().cloned();
-            let Some(key) = purger.searched.clone() else { break };
-            let Some(check) = self.check_of(key, &answers) else { continue };
+            let after = purger.scan_cursor.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+            purger.scan_cursor = purger.keys.range::<Key, _>((after, Bound::Unbounded)).next().cloned();
+            let Some(key) = purger.scan_cursor.clone() else { break };
+            let Some(check) = self.pending_purge(key, &responsive) else { continue };
             if check.heads.len() > MAX_HEADS {
                 // Many members deleted the key concurrently. An empty write collapses their heads into one, so that the
                 // next scan can include the key.
                 self.write_purge(&check.key, &Context::new());
                 continue;
             }
-            for (_, witnesses) in &check.counts {
-                match witnesses {
-                    Witnesses::Writers(writers) => asked.extend(writers.iter().copied()),
-                    Witnesses::All if asked.len() < answers.len() => asked.extend(answers.keys().copied()),
-                    Witnesses::All => (),
+            for (_, confirmers) in &check.counts {
+                match confirmers {
+                    Confirmers::Writers(writers) => asked.extend(writers.iter().copied()),
+                    Confirmers::All if asked.len() < responsive.len() => asked.extend(responsive.keys().copied()),
+                    Confirmers::All => (),
                 }
             }
-            room = room.saturating_sub(KEY_BYTES + check.key.as_ref().len() + HEAD_BYTES * check.heads.len());
+            bytes_left =
+                bytes_left.saturating_sub(KEY_BYTES + check.key.as_ref().len() + HEAD_BYTES * check.heads.len());
             self.state.purger.checks.push(check);
-            if room == 0 && !asked.is_empty() {
+            if bytes_left == 0 && !asked.is_empty() {
                 break;
             }
         }
-        let rows = asked.iter().filter_map(|witness| self.cx.table.find(*witness));
+        let rows = asked.iter().filter_map(|confirmer| self.cx.table.find(*confirmer));
         self.state.purger.unanswered = rows.map(|index| (self.cx.table.row(index).member, 0)).collect();
     }
 
-    /// Returns the confirmation state for a key if this node should try to purge it now. `answers` indicates for
+    /// Returns the confirmation state for a key if this node should try to purge it now. `responsive` indicates for
     /// each member whether it is expected to respond.
-    fn check_of(&self, key: Key, answers: &BTreeMap<NodeId, bool>) -> Option<Check> {
+    fn pending_purge(&self, key: Key, responsive: &BTreeMap<NodeId, bool>) -> Option<PendingPurge> {
         let last_writer = self.state.store.get(&key)?.heads().last()?.writer.id;
         let is_own_deletion = last_writer == self.cx.me.id;
         if !is_own_deletion && !self.state.purger.takes_over {
@@ -298,44 +299,44 @@ impl<P: Peer> KvMut<'_, P> {
         }
         let item = self.state.store.open(&key)?;
         let is_foreign = key.owner().is_some_and(|owner| owner != self.cx.me.id);
-        if is_foreign && (item.is_visible() || answers.contains_key(&last_writer)) {
+        if is_foreign && (item.is_visible() || responsive.contains_key(&last_writer)) {
             return None;
         }
 
         let deleted = item.content().deleted_counts();
         let age = age(&item, self.cx.now);
-        let situation = self.situation(item.content(), &deleted, age);
+        let conditions = self.conditions(item.content(), &deleted, age);
         // If the member that deleted the key is alive, give it time to purge the key first.
-        let turns = u32::from(!situation.is_room_short) + u32::from(answers.get(&last_writer) == Some(&true));
+        let turns = u32::from(!conditions.is_space_low) + u32::from(responsive.get(&last_writer) == Some(&true));
         if age.is_some_and(|age| age < MIN_AGE * turns) {
             return None;
         }
 
-        let all_answer = answers.values().all(|answers| *answers);
-        let can_answer = |witnesses: &Witnesses| match witnesses {
-            Witnesses::Writers(writers) => writers.iter().all(|writer| answers.get(writer) == Some(&true)),
-            Witnesses::All => all_answer,
+        let are_all_responsive = responsive.values().all(|responsive| *responsive);
+        let can_answer = |confirmers: &Confirmers| match confirmers {
+            Confirmers::Writers(writers) => writers.iter().all(|writer| responsive.get(writer) == Some(&true)),
+            Confirmers::All => are_all_responsive,
         };
         let mut counts = Vec::new();
         for count in deleted {
-            counts.extend(self.witnesses(&count, situation).filter(can_answer).map(|it| (count.dots, it)));
+            counts.extend(self.confirmers(&count, conditions).filter(can_answer).map(|it| (count.dots, it)));
         }
         let heads = item.heads().to_vec();
-        let check = Check { key, heads, counts, confirmed_by: BTreeSet::new(), their_heads: BTreeSet::new() };
+        let check = PendingPurge { key, heads, counts, confirmed_by: BTreeSet::new(), their_heads: BTreeSet::new() };
         (!check.counts.is_empty()).then_some(check)
     }
 
-    fn ask_witnesses(&mut self) {
+    fn request_confirmations(&mut self) {
         let Self { state, cx, .. } = self;
-        for index in (0..state.purger.unanswered.len()).rev().take(cx.budget.cap(MAX_ASKED)) {
-            let (witness, tries) = &mut state.purger.unanswered[index];
+        for index in (0..state.purger.unanswered.len()).rev().take(cx.budget.cap(MAX_QUERIED)) {
+            let (confirmer, tries) = &mut state.purger.unanswered[index];
             *tries += 1;
-            let row = cx.table.find(witness.id).map(|index| cx.table.row(index)).filter(|it| it.member == *witness);
-            if let Some(addr) = row.filter(|_| *tries <= TRIES).map(|row| row.addr.clone()) {
-                state.purger.due = state.purger.due.max(cx.now + patience(cx, &addr));
+            let row = cx.table.find(confirmer.id).map(|index| cx.table.row(index)).filter(|it| it.member == *confirmer);
+            if let Some(addr) = row.filter(|_| *tries <= MAX_ATTEMPTS).map(|row| row.addr.clone()) {
+                state.purger.due = state.purger.due.max(cx.now + response_timeout(cx, &addr));
                 state.send_inquiry(cx, &addr, Intent::AskHeads);
             } else {
-                state.purger.silent_until.extend(row.map(|row| (row.member, cx.now + SILENCE)));
+                state.purger.silent_until.extend(row.map(|row| (row.member, cx.now + UNRESPONSIVE_BACKOFF)));
                 state.purger.unanswered.swap_remove(index);
             }
         }
@@ -343,7 +344,7 @@ impl<P: Peer> KvMut<'_, P> {
 
     fn purge_confirmed(&mut self) {
         for check in core::mem::take(&mut self.state.purger.checks) {
-            let Some(item) = self.state.store.get(&check.key).map(Held::open) else { continue };
+            let Some(item) = self.state.store.get(&check.key).map(StoredItem::open) else { continue };
             let dots = self.confirmed(&check, &item);
             if dots.is_empty() {
                 continue;
@@ -362,25 +363,29 @@ impl<P: Peer> KvMut<'_, P> {
     fn write_purge(&mut self, key: &Key, dots: &Context<Identity>) {
         let expires = self.state.facade(self.cx.now).expires_in(key.scope(), key.name());
         let options = WriteOptions { expires, expect: None };
-        self.is_upkeep = true;
+        self.is_maintenance = true;
         // If the write fails, the key is retained and is still reported by `Kv::deleted_counters`.
         _ = self.update_with(key.scope(), key.name(), &options, |content, _| purge(content, dots));
-        self.is_upkeep = false;
+        self.is_maintenance = false;
     }
 
     /// Returns the writes of the deleted counters that all required members have confirmed and that have not changed
     /// since.
-    fn confirmed(&self, check: &Check, item: &Item) -> Context<Identity> {
+    fn confirmed(&self, check: &PendingPurge, item: &Item) -> Context<Identity> {
         let mut unchanged = Context::new();
-        if !check.their_heads.iter().all(|head| item.covers(head) || self.state.is_sure(head)) {
+        if !check.their_heads.iter().all(|head| item.covers(head) || self.state.is_resolved(head)) {
             return unchanged;
         }
-        let is_complete = |witnesses: &Witnesses| match witnesses {
-            Witnesses::Writers(writers) => writers.iter().all(|writer| check.confirmed_by.contains(writer)),
-            Witnesses::All => check.confirmed_by.len() == self.state.purger.members,
+        let is_complete = |confirmers: &Confirmers| match confirmers {
+            Confirmers::Writers(writers) => writers.iter().all(|writer| check.confirmed_by.contains(writer)),
+            Confirmers::All => check.confirmed_by.len() == self.state.purger.members,
         };
         let mut confirmed = Context::new();
-        check.counts.iter().filter(|(_, witnesses)| is_complete(witnesses)).for_each(|(dots, _)| confirmed.join(dots));
+        check
+            .counts
+            .iter()
+            .filter(|(_, confirmers)| is_complete(confirmers))
+            .for_each(|(dots, _)| confirmed.join(dots));
 
         for count in item.content().deleted_counts().iter().filter(|count| confirmed.covers(&count.dots)) {
             unchanged.join(&count.dots);

@@ -8,10 +8,10 @@ use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::kv::data::item::{Held, Item};
+use crate::kv::data::item::{Item, StoredItem};
 use crate::kv::data::join::Visibility;
 use crate::kv::data::key::Key;
-use crate::kv::data::lifetime::is_hidden;
+use crate::kv::data::lifetime::is_expired_entry;
 use crate::kv::{KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -21,12 +21,12 @@ impl<P: Peer> KvState<P> {
     /// Removes or hides all keys whose TTL has elapsed.
     pub(in crate::kv) fn expire(&mut self, cx: &mut Cx<'_, P>) {
         let mut dropped = Vec::new();
-        while let Some(key) = self.store.expired(cx.now) {
+        while let Some(key) = self.store.next_elapsed(cx.now) {
             let item = self.store.open(&key).unwrap_or_default();
             self.emit_removal(cx, &key, &item);
-            if self.expiring_by_date.remove(&key) {
+            if self.wall_clock_expiries.remove(&key) {
                 self.drop_key(cx, &key, &mut dropped);
-            } else if is_hidden(&item, cx.now) {
+            } else if is_expired_entry(&item, cx.now) {
                 self.store_item(cx, &key, item);
             } else {
                 self.store_item(cx, &key, Item::default());
@@ -44,7 +44,7 @@ impl<P: Peer> KvState<P> {
 
     /// Adopts the expiry time of another member's item if it is earlier and both items have the same heads.
     pub(in crate::kv) fn adopt_expiry(&mut self, cx: &Cx<'_, P>, key: &Key, other: &Item) {
-        let Some(mut item) = self.store.view_unless_hidden(key).map(Cow::into_owned).filter(Item::is_visible) else {
+        let Some(mut item) = self.store.view_unless_expired(key).map(Cow::into_owned).filter(Item::is_visible) else {
             return;
         };
         if item.heads() == other.heads() && other.is_visible() {
@@ -63,23 +63,25 @@ impl<P: Peer> KvState<P> {
 
     /// Reduces the TTLs of restored keys by the node's downtime. The downtime is measured by the wall clock, which may
     /// be wrong, so keys that expire as a result are only dropped locally.
-    pub(in crate::kv) fn count_absence(&mut self, cx: &mut Cx<'_, P>, keys: Vec<Key>, time: Duration) {
+    pub(in crate::kv) fn apply_downtime(&mut self, cx: &mut Cx<'_, P>, keys: Vec<Key>, time: Duration) {
         let mut dropped = Vec::new();
         for key in keys.into_iter().filter(|_| !time.is_zero()) {
-            let Some(item) = self.store.get(&key).filter(|held| held.is_visible()).map(Held::view) else { continue };
+            let Some(item) = self.store.get(&key).filter(|stored| stored.is_visible()).map(StoredItem::view) else {
+                continue;
+            };
             if item.expires.is_some_and(|at| at <= cx.now + time) {
                 self.emit_removal(cx, &key, &item);
                 self.drop_key(cx, &key, &mut dropped);
             } else if self.store.shorten_lifetime(&key, time, cx.now) {
-                self.expiring_by_date.insert(key);
+                self.wall_clock_expiries.insert(key);
             }
         }
         self.doubt_dropped(dropped);
         self.expire(cx);
 
         // Other members may have renewed the keys that had expired before the restart.
-        if self.store.remains().hidden() > 0 {
-            self.contact.record_interruption(cx);
+        if self.store.dead_entries().expired() > 0 {
+            self.connectivity.record_interruption(cx);
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::identity::Identity;
 use crate::kv::KvState;
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
-use crate::kv::data::lifetime::{age, is_hidden};
+use crate::kv::data::lifetime::{age, is_expired_entry};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
@@ -25,23 +25,23 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 impl<P: Peer> KvState<P> {
     /// Returns the earliest time at which a tombstone or an expired entry may be garbage-collected, or `None` for
     /// any other item.
-    pub(in crate::kv) fn first_check(cx: &Cx<'_, P>, item: &Item) -> Option<Instant> {
+    pub(in crate::kv) fn first_gc_check(cx: &Cx<'_, P>, item: &Item) -> Option<Instant> {
         if item.is_deletion() {
             return Some(cx.now + cx.config.kv.tombstone_ttl.saturating_sub(age(item, cx.now).unwrap_or_default()));
         }
-        is_hidden(item, cx.now).then(|| cx.now + MIN_RETENTION)
+        is_expired_entry(item, cx.now).then(|| cx.now + MIN_RETENTION)
     }
 
     /// Removes the tombstones that are older than `kv.tombstone_ttl` and that no member still needs.
-    pub(in crate::kv) fn forget_old_remains(&mut self, cx: &Cx<'_, P>) {
-        if self.store.remains().due(cx.now).is_some() {
+    pub(in crate::kv) fn collect_tombstones(&mut self, cx: &Cx<'_, P>) {
+        if self.store.dead_entries().due(cx.now).is_some() {
             self.update_stability(cx);
         }
-        while let Some(remnant) = self.store.remains().due(cx.now) {
-            match self.overdue(cx, &remnant.open()) {
+        while let Some(dead_entry) = self.store.dead_entries().due(cx.now) {
+            match self.overdue(cx, &dead_entry.open()) {
                 // Back off, so that the checks become less frequent while a member stays down.
                 Some(time) => self.store.postpone_check(cx.now + CHECK_INTERVAL.max(time / 8)),
-                None => self.forget_remains(cx, &remnant.key.clone()),
+                None => self.remove_dead_entry(cx, &dead_entry.key.clone()),
             }
         }
     }
@@ -54,17 +54,17 @@ impl<P: Peer> KvState<P> {
         // A write never becomes stable if an earlier write of its writer was lost, or if its writer is retired, so
         // those cases are checked separately.
         let overdue = age.saturating_sub(ttl);
-        let has_heard_all = self.stability.has_heard_all_since(cx.now.saturating_sub(overdue));
+        let have_all_synced = self.stability.have_all_synced_since(cx.now.saturating_sub(overdue));
         let is_stable = |head: &Dot<Identity>| {
             let is_behind_gap = self.context.through(head.writer) < head.counter;
-            self.stability.is_stable(head) || self.context.is_retired(head) || is_behind_gap && has_heard_all
+            self.stability.is_stable(head) || self.context.is_retired(head) || is_behind_gap && have_all_synced
         };
         let waits = cx.config.has_safeguard(Safeguard::Stability) && !item.heads().iter().all(is_stable);
         waits.then_some(overdue)
     }
 
-    pub(super) fn forget_remains(&mut self, cx: &Cx<'_, P>, key: &Key) {
-        if self.store.is_hidden(key) {
+    pub(super) fn remove_dead_entry(&mut self, cx: &Cx<'_, P>, key: &Key) {
+        if self.store.is_expired_entry(key) {
             self.drop_and_doubt(cx, key);
         } else {
             // The tombstone may be the only proof that these writes were superseded, so resolve any doubts about them

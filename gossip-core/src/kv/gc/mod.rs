@@ -12,15 +12,15 @@
 //! - `counters` reclaims the space of deleted counters once the members selected by `confirmers` have confirmed the
 //!   deletion.
 
+pub(super) mod capacity;
+#[cfg(feature = "values")]
+pub(super) mod confirmers;
 #[cfg(feature = "values")]
 pub(super) mod counters;
 pub(super) mod doubts;
 mod expiry;
-mod fates;
 pub(super) mod inquiry;
-mod remains;
 pub(super) mod renewals;
 pub(super) mod retention;
-pub(super) mod room;
-#[cfg(feature = "values")]
-pub(super) mod witnesses;
+mod tombstones;
+mod write_status;

@@ -335,7 +335,7 @@ impl<P: Peer> KvState<P> {
                 continue;
             };
             let depends_on_missing_writes = self.handle_delta(cx, delta);
-            self.steady_writes.note_push(cx.now);
+            self.steady_writes.record_push(cx.now);
             self.record_fingerprint();
 
             // A new member's first writes may arrive before this node learns of the member, so there may be no address

@@ -6,7 +6,7 @@
 
 use gossip_crdt::Context;
 
-use super::roll_call::PROBE;
+use super::version_check::VERSION_PROBE;
 use crate::identity::Identity;
 use crate::kv::{Intent, KvState};
 use crate::peer::Peer;
@@ -14,11 +14,11 @@ use crate::protocol::{Cx, Source, Target};
 
 impl<P: Peer> KvState<P> {
     /// Requests a joining member's version, if the store has had a ledger and the version is not known yet.
-    pub(in crate::kv) fn greet_joiner(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
-        if !self.retiring.has_had_ledger {
+    pub(in crate::kv) fn request_joiner_version(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+        if !self.retirement.has_had_ledger {
             return;
         }
-        let joiners = &mut self.retiring.joiners;
+        let joiners = &mut self.retirement.joiners;
         if joiners.len() > 2 * cx.table.live().len() {
             let is_live = |member: Identity| {
                 let row = cx.table.find(member.id).map(|index| cx.table.row(index));
@@ -27,13 +27,13 @@ impl<P: Peer> KvState<P> {
             joiners.retain(|member, _| is_live(*member));
         }
         if joiners.entry(from.sender).or_default().is_none() {
-            self.intents.push(cx.stats, Target::answer(from), Intent::RequestReceipt(PROBE));
+            self.intents.push(cx.stats, Target::answer(from), Intent::RequestReceipt(VERSION_PROBE));
         }
     }
 
-    pub(in crate::kv) fn note_version(&mut self, member: Identity, is_older: bool) {
-        if let Some(known) = self.retiring.joiners.get_mut(&member) {
-            *known = Some(is_older);
+    pub(in crate::kv) fn record_version(&mut self, member: Identity, is_legacy: bool) {
+        if let Some(known) = self.retirement.joiners.get_mut(&member) {
+            *known = Some(is_legacy);
         }
     }
 
@@ -41,14 +41,14 @@ impl<P: Peer> KvState<P> {
     /// again and returns `None`.
     pub(in crate::kv) fn unreadable_by(&mut self, cx: &mut Cx<'_, P>, addr: &P) -> Option<Context<Identity>> {
         let member = cx.table.find_addr(addr).map(|index| cx.table.row(index).member);
-        match member.and_then(|member| self.retiring.joiners.get(&member)) {
+        match member.and_then(|member| self.retirement.joiners.get(&member)) {
             None | Some(Some(false)) => Some(Context::new()),
             Some(Some(true)) => {
-                let keys = self.retiring.watched.iter().filter(|(_, watched)| watched.ledger_bytes > 0);
-                Some(keys.filter_map(|(key, _)| self.store.get(key)).flat_map(|held| held.dots()).collect())
+                let keys = self.retirement.tracked.iter().filter(|(_, tracked)| tracked.ledger_bytes > 0);
+                Some(keys.filter_map(|(key, _)| self.store.get(key)).flat_map(|stored| stored.dots()).collect())
             }
             Some(None) => {
-                self.intents.push(cx.stats, Target::to(addr.clone()), Intent::RequestReceipt(PROBE));
+                self.intents.push(cx.stats, Target::to(addr.clone()), Intent::RequestReceipt(VERSION_PROBE));
                 None
             }
         }

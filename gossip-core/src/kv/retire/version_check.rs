@@ -1,7 +1,7 @@
 //! Detects members of version 0.1.3 or older, which do not support writer retirement. Before it retires writers, a node
 //! runs a *version check* that queries all live members.
 //!
-//! The query is a request for a receipt for [`PROBE`], a writer that does not exist. An older member correctly
+//! The query is a request for a receipt for [`VERSION_PROBE`], a writer that does not exist. An older member correctly
 //! responds that it has seen no writes from that writer, whereas a newer one claims to have seen the first. A
 //! member without a key-value store does not respond.
 
@@ -11,26 +11,26 @@ use core::time::Duration;
 use crate::identity::{Identity, NodeId};
 use crate::time::Instant;
 
-pub(in crate::kv) const PROBE: Identity = Identity::new(NodeId::from_bytes([0; 16]), 1);
+pub(in crate::kv) const VERSION_PROBE: Identity = Identity::new(NodeId::from_bytes([0; 16]), 1);
 /// How long a stopped member is expected to take, at most, to restart.
 pub(super) const RESTART_TIME: Duration = Duration::from_secs(600);
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 const MEMBERS_PER_ROUND: usize = 128;
-const TRIES: u8 = 8;
+const MAX_ATTEMPTS: u8 = 8;
 
 #[derive(Debug, Default)]
-pub(in crate::kv) struct RollCall {
+pub(in crate::kv) struct VersionCheck {
     /// The members that have not responded yet, each with the number of queries sent to it.
     unanswered: Vec<(NodeId, u8)>,
     /// The time of the next round of queries, or `None` if no version check is in progress.
     pub(in crate::kv) round_at: Option<Instant>,
     /// The most recent member that reported an older version, and the time of its response.
-    pub(super) older: Option<(NodeId, Instant)>,
+    pub(super) legacy_member: Option<(NodeId, Instant)>,
     /// The earliest time at which a single member may be queried outside of a version check.
     pub(super) ask_at: Instant,
 }
 
-impl RollCall {
+impl VersionCheck {
     pub(super) fn add(&mut self, member: NodeId) {
         self.unanswered.push((member, 0));
     }
@@ -41,7 +41,7 @@ impl RollCall {
         for index in (0..self.unanswered.len()).rev().take(MEMBERS_PER_ROUND) {
             let (member, tries) = &mut self.unanswered[index];
             *tries += 1;
-            if *tries > TRIES || !ask(*member) {
+            if *tries > MAX_ATTEMPTS || !ask(*member) {
                 self.unanswered.swap_remove(index);
             }
         }
@@ -49,12 +49,12 @@ impl RollCall {
         self.round_at.is_none()
     }
 
-    pub(super) fn hear(&mut self, now: Instant, member: NodeId, is_older: bool) {
-        if is_older {
-            self.older = Some((member, now));
+    pub(super) fn handle_response(&mut self, now: Instant, member: NodeId, is_legacy: bool) {
+        if is_legacy {
+            self.legacy_member = Some((member, now));
             return self.cancel();
         }
-        self.older.take_if(|older| older.0 == member);
+        self.legacy_member.take_if(|legacy_member| legacy_member.0 == member);
         let mut asked = (0..self.unanswered.len()).rev().take(MEMBERS_PER_ROUND);
         if let Some(index) = asked.find(|index| self.unanswered[*index].0 == member) {
             self.unanswered.swap_remove(index);
