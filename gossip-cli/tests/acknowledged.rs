@@ -25,7 +25,7 @@ fn timed_out(agent: &Agent, args: &[&str], acknowledged: &str) -> Ended {
 }
 
 #[test]
-fn all_others_are_named_and_really_have_it() {
+fn wait_all_confirms_replication_to_every_member() {
     let site = Site::new();
     let agents = five(&site, &["--data-dir", &site.arg("data")]);
     let answer = agents[0].ask(&["set", "k", "v", "--wait", "all", "--timeout", "20s"]);

@@ -87,7 +87,7 @@ fn one_member_leads_and_every_agent_hears_of_a_change() {
 }
 
 #[test]
-fn an_agreed_key_has_one_value_everywhere_and_is_compared_before_it_is_set() {
+fn agreed_keys_are_consistent_and_support_compare_and_swap() {
     let site = Site::new();
     let agents = committee(&site, &["a", "b", "c"]);
     let version = |agent: &Agent, args: &[&str]| {

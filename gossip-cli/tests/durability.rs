@@ -184,7 +184,7 @@ fn kill_while_it_starts(site: &Site, looks: u64) {
 }
 
 #[test]
-fn no_kill_at_any_point_loses_an_answered_write_or_prevents_the_next_start() {
+fn acknowledged_writes_survive_a_kill_at_any_point() {
     let kills = number("GOSSIP_KILLS", sized(5, 10));
     let seed = number("GOSSIP_SEED", u64::from(std::process::id()) ^ 0x5eed);
     println!("{kills} kills, GOSSIP_SEED={seed}");

@@ -139,7 +139,7 @@ fn the_commands_of_the_readme_work_at_the_first_try() {
 }
 
 #[test]
-fn the_commands_of_the_start_page_work_and_leave_nothing_running() {
+fn start_page_commands_succeed_and_leave_no_processes() {
     let mut shell = follow("docs/start.md", false);
     for (index, job) in shell.jobs.iter_mut().enumerate() {
         eventually("jobs", || job.try_wait().unwrap().ok_or_else(|| format!("job {} still runs", index + 1)));

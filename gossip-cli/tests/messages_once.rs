@@ -24,7 +24,7 @@ fn publish(agent: &Agent, text: &str) {
 }
 
 #[test]
-fn a_restarted_agent_gets_what_it_missed_and_nothing_again() {
+fn restarted_agent_neither_skips_nor_repeats_messages() {
     let site = Site::new();
     let a = site.start("a", &[]);
     let handler = format!("message=cat >> '{}'", site.arg("got"));

@@ -80,7 +80,7 @@ fn every_block_has_a_test() {
 }
 
 #[test]
-fn the_render_farm_renders_each_frame_once_and_reports_a_failure() {
+fn render_farm_recipe_renders_each_frame_once_and_reports_failures() {
     let [worker, submitter] = recipe("A render farm");
     let mut shell = Shell::new(true);
     let [own, _other] = two_machines(&shell);
@@ -100,7 +100,7 @@ fn the_render_farm_renders_each_frame_once_and_reports_a_failure() {
 }
 
 #[test]
-fn the_crawler_fetches_each_page_once_and_repeats_only_failures() {
+fn crawler_recipe_fetches_each_page_once_and_retries_only_failures() {
     let [worker, list] = recipe("A crawler");
     let mut shell = Shell::new(true);
     let [own, _other] = two_machines(&shell);
@@ -117,7 +117,7 @@ fn the_crawler_fetches_each_page_once_and_repeats_only_failures() {
 }
 
 #[test]
-fn the_state_reaches_another_member_both_ways() {
+fn state_sharing_recipe_works_with_messages_and_keys() {
     if lacks(Need::Proc) || lacks(Need::Program("shuf")) {
         return;
     }

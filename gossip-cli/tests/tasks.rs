@@ -76,7 +76,7 @@ fn bad_input_is_refused_with_a_reason() {
 }
 
 #[test]
-fn tasks_outlive_all_agents_on_their_disks() {
+fn persisted_tasks_survive_a_cluster_wide_crash() {
     let site = Site::with_failure_detection();
     let start = |name: &str, more: &[&str]| {
         let data = site.arg(&format!("{name}.data"));

@@ -18,7 +18,7 @@ fn delivered(cluster: &Cluster, at: u64) -> Vec<MessageId> {
 }
 
 #[test]
-fn every_message_is_delivered_once_on_a_network_that_loses() {
+fn broadcast_is_delivered_once_despite_packet_loss() {
     let mut cluster = Cluster::joined(16, &Config::lan());
     cluster.lost = |packet| packet % 3 == 0;
     let mut sent = Vec::new();

@@ -40,7 +40,7 @@ fn a_member_that_one_observer_does_not_hear_is_not_even_suspected() {
 }
 
 #[test]
-fn a_member_that_answers_anybody_is_not_held_down() {
+fn partially_reachable_member_is_not_declared_down() {
     let mut cluster = Cluster::joined(6, &Config::lan());
     cluster.cut = |a, b| (a == 2 || b == 2) && a != 3 && b != 3;
     cluster.run(300);

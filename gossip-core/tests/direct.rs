@@ -50,7 +50,7 @@ fn a_message_arrives_and_is_said_to() {
 }
 
 #[test]
-fn every_message_arrives_once_on_a_network_that_loses_doubles_and_reorders() {
+fn direct_message_arrives_once_despite_loss_duplication_and_reordering() {
     let mut config = Config::lan();
     config.direct.timeout = Duration::from_secs(20);
     let mut cluster = Cluster::joined(3, &config);

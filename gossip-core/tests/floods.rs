@@ -74,7 +74,7 @@ fn a_member_that_is_cut_off_for_a_moment_misses_nothing_of_a_distant_sender() {
 }
 
 #[test]
-fn several_senders_lose_nothing_although_they_share_the_histories() {
+fn backpressure_prevents_loss_with_concurrent_publishers() {
     let mut cluster = members(6);
     cluster.lost = |number| is_lost(number, 20);
     let accepted = flood(&mut cluster, &[1, 2, 4, 5], SendOptions::new(), 15_000, short_cut);
@@ -110,7 +110,7 @@ fn ordered_messages_wait_for_as_long_as_their_sender_repairs_the_hole() {
 }
 
 #[test]
-fn a_slow_reader_sets_the_pace() {
+fn slow_subscriber_applies_backpressure() {
     let mut cluster = members(4);
     cluster.unpolled.insert(3);
     let accepted = flood(&mut cluster, &[1, 2], SendOptions::new(), 28_000, |cluster, _| {
@@ -121,7 +121,7 @@ fn a_slow_reader_sets_the_pace() {
 }
 
 #[test]
-fn a_stuck_reader_is_left_behind_and_told_once() {
+fn stuck_subscriber_is_skipped_and_notified_once() {
     let mut cluster = members(3);
     let accepted = flood(&mut cluster, &[1], SendOptions::new(), 10_000, |cluster, millisecond| {
         cluster.unpolled.extend((millisecond == 100).then_some(3));

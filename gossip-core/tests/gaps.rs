@@ -92,7 +92,7 @@ fn gaps(cluster: &mut Cluster) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn the_last_messages_of_a_dead_sender_are_reported_after_a_long_partition() {
+fn tail_loss_from_a_crashed_sender_is_reported_after_a_partition() {
     let mut cluster = started(3);
     send(&mut cluster, 2);
     during_long_cut(&mut cluster, |cluster| {

@@ -27,7 +27,7 @@ fn settle(cluster: &mut Cluster, entries: usize) {
 }
 
 #[test]
-fn writes_of_all_members_reach_all_members_on_a_network_that_loses() {
+fn writes_reach_all_members_despite_packet_loss() {
     let mut cluster = Cluster::joined(8, &Config::lan());
     cluster.lost = |packet| packet % 5 == 0;
     for number in 0..400_u64 {

@@ -70,7 +70,7 @@ fn a_deletion_that_a_member_has_not_seen_is_remembered_however_long_that_takes()
 }
 
 #[test]
-fn what_was_deleted_does_not_return_with_a_member_that_was_away_until_the_deletion_was_forgotten() {
+fn returning_member_does_not_resurrect_deleted_keys() {
     let mut cluster = Cluster::joined(4, &config());
     for key in [b"a", b"b", b"c"] {
         set(&mut cluster, 1, key, b"v");

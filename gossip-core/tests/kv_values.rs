@@ -40,7 +40,7 @@ fn counted(cluster: &Cluster, at: u64, key: &[u8]) -> i128 {
 }
 
 #[test]
-fn values_set_at_the_same_time_are_siblings_until_one_that_saw_them_takes_their_place() {
+fn concurrent_writes_are_kept_until_overwritten() {
     let mut cluster = Cluster::joined(3, &Config::lan());
     apart(&mut cluster, |at, node, now| _ = node.kv_mut(now).set(SHARED, b"k", &[at as u8]).unwrap());
     for at in 1..=3 {

@@ -27,7 +27,7 @@ fn refutations(cluster: &Cluster) -> u64 {
 }
 
 #[test]
-fn any_two_survivors_declare_all_the_dead_down_within_twenty_seconds() {
+fn two_survivors_detect_all_crashes_within_20_seconds() {
     for (count, survivors) in [(4, 2), (11, 2), (24, 3), (40, 14), (crate::size(60, 100), 2)] {
         let mut cluster = settled(count);
         (survivors + 1..=count).for_each(|at| cluster.crash(at));
@@ -38,7 +38,7 @@ fn any_two_survivors_declare_all_the_dead_down_within_twenty_seconds() {
 }
 
 #[test]
-fn a_sole_survivor_soon_suspects_all_and_then_declares_them_down() {
+fn sole_survivor_suspects_all_peers_then_declares_them_down() {
     for count in [3, 5, 12, crate::size(60, 100)] {
         let mut cluster = settled(count);
         (2..=count).for_each(|at| cluster.crash(at));
@@ -67,7 +67,7 @@ fn a_member_that_receives_and_cannot_send_stays_in_a_minority() {
 }
 
 #[test]
-fn members_that_return_from_a_cut_accuse_nobody() {
+fn reconnected_member_does_not_spread_failures_detected_while_isolated() {
     type Cut = fn(u64, u64) -> bool;
     let cuts: [(u64, Cut); 2] = [(1, |a, b| (a <= 1) != (b <= 1)), (2, |a, b| (a <= 2) != (b <= 2))];
     for (cut_off, cut) in cuts {

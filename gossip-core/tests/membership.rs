@@ -56,7 +56,7 @@ fn members_that_are_assumed_know_each_other_at_once_say_nothing_of_it_and_notice
 }
 
 #[test]
-fn a_crashed_member_is_held_down_by_all_and_nobody_else_is() {
+fn crashed_member_is_detected_by_all_without_false_positives() {
     let mut cluster = Cluster::joined(12, &Config::lan());
     cluster.crash(7);
     cluster.until(20, "all hold 7 down", |cluster| {
@@ -66,7 +66,7 @@ fn a_crashed_member_is_held_down_by_all_and_nobody_else_is() {
 }
 
 #[test]
-fn a_member_that_leaves_is_never_seen_as_failed() {
+fn graceful_leave_is_not_reported_as_failure() {
     let mut cluster = Cluster::joined(12, &Config::lan());
     let now = cluster.now;
     cluster.node(7).leave(now);
@@ -216,7 +216,7 @@ fn a_member_whose_clock_went_back_outlives_its_former_life() {
 }
 
 #[test]
-fn two_halves_find_together_again() {
+fn partition_heals_automatically() {
     let mut cluster = Cluster::joined(10, &Config::lan());
     cluster.cut = |a, b| (a <= 5) != (b <= 5);
     cluster.until(60, "each half holds the other down", |cluster| {

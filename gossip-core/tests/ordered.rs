@@ -45,7 +45,7 @@ fn send(cluster: &mut Cluster, at: u64, options: SendOptions<'_>) -> MessageId {
 }
 
 #[test]
-fn ordered_messages_are_delivered_in_order_on_a_network_that_loses() {
+fn ordered_messages_arrive_in_order_despite_packet_loss() {
     let mut cluster = linked(8, &Config::lan());
     cluster.lost = |packet| is_lost(packet, 200);
     for number in 0..200 {
@@ -193,7 +193,7 @@ fn a_message_that_waits_and_is_taken_back_is_not_delivered() {
 }
 
 #[test]
-fn what_left_all_histories_is_told_as_a_gap_and_who_comes_late_is_told_of_none() {
+fn lost_messages_are_reported_as_a_gap_except_to_late_joiners() {
     let mut config = Config::lan();
     config.broadcast.history = Duration::from_secs(30);
     let mut cluster = linked(5, &config);

@@ -57,7 +57,7 @@ fn miss_one_generation(options: SendOptions<'_>) -> Cluster {
 }
 
 #[test]
-fn a_member_that_was_off_during_a_rollout_gets_the_messages_of_both_generations() {
+fn missed_messages_are_recovered_across_sender_restart() {
     let mut cluster = Cluster::joined(3, &Config::lan());
     cluster.crash(ABSENT);
     send(&mut cluster, SendOptions::new(), "old");

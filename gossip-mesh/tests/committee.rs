@@ -77,7 +77,7 @@ fn members_agree_on_a_leader_and_on_keys() {
 }
 
 #[test]
-fn a_holder_that_is_cut_off_gets_time_to_stop() {
+fn partitioned_lock_holder_is_stopped_before_lease_expiry() {
     Network::run(5, async |net| {
         let [a, _b, _c] = net.start(["a", "b", "c"]).await?;
         a.found_committee(["a", "b", "c"]).await?;

@@ -28,7 +28,7 @@ fn a_full_inbox_refuses_messages_until_one_is_taken() {
 }
 
 #[test]
-fn unread_messages_survive_a_restart_and_read_ones_do_not_come_again() {
+fn only_unread_direct_messages_survive_a_restart() {
     Network::run(2, async |net| {
         let folder = tempfile::tempdir()?;
         let start = || net.member("b").inbox().data_dir(folder.path()).start();

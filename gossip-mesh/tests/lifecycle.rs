@@ -99,7 +99,7 @@ fn messages_arrive_though_their_publisher_and_another_member_leave_at_once() {
 }
 
 #[test]
-fn a_script_that_leaves_before_it_has_joined_loses_nothing() {
+fn drain_before_joining_loses_no_writes_or_messages() {
     for seed in 1..=sized(2, 4) {
         Network::run(seed, async |net| {
             let [a, _b] = net.start(["a", "b"]).await?;
@@ -122,7 +122,7 @@ fn a_script_that_leaves_before_it_has_joined_loses_nothing() {
 }
 
 #[test]
-fn a_member_that_is_cut_off_tells_what_it_could_not_hand_over() {
+fn partitioned_member_reports_what_it_could_not_hand_off() {
     Network::run(1, async |net| {
         let [a, _b] = net.start(["a", "b"]).await?;
         a.map::<u32>("").set("delivered", 1).await?;

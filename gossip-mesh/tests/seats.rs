@@ -191,7 +191,7 @@ fn a_rollout_without_disks_under_the_same_names_keeps_the_committee() {
 }
 
 #[test]
-fn a_rollout_without_disks_under_new_names_keeps_the_committee() {
+fn committee_survives_rolling_replacement_of_diskless_members() {
     roll_out(false, true);
 }
 

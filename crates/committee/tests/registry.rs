@@ -68,7 +68,7 @@ proptest! {
     #![proptest_config(crate::sized(ProptestConfig::with_cases(64), ProptestConfig::default()))]
 
     #[test]
-    fn one_holds_a_lock_and_nobody_is_forgotten(
+    fn lock_table_grants_one_holder_at_a_time_in_fifo_order(
         steps in prop::collection::vec((0..5_u8, command(), 0..9000_u64), 1..80),
     ) {
         let mut registry = Registry::default();

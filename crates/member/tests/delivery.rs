@@ -87,7 +87,7 @@ impl Pair {
 }
 
 #[test]
-fn a_direct_message_is_acknowledged_by_the_write_that_has_it() {
+fn direct_message_is_persisted_before_acknowledgement() {
     let mut pair = Pair::new();
     pair.send(SENDER);
     pair.send(SENDER);
@@ -101,7 +101,7 @@ fn a_direct_message_is_acknowledged_by_the_write_that_has_it() {
 }
 
 #[test]
-fn senders_are_told_of_a_disk_that_fails() {
+fn sender_is_notified_of_receiver_disk_failure() {
     for from in [SENDER, RECEIVER] {
         let mut pair = Pair::new();
         pair.send(from);
@@ -144,7 +144,7 @@ fn a_drain_waits_until_the_accepted_messages_are_acknowledged() {
 }
 
 #[test]
-fn a_restarted_member_reports_exactly_the_messages_that_it_has_missed() {
+fn restarted_member_reports_exactly_its_missed_messages() {
     for is_orderly in [false, true] {
         let mut pair = Pair::new();
         pair.publish();

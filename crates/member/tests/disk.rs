@@ -51,7 +51,7 @@ fn writes_that_meet_a_busy_disk_share_the_next_append() {
 }
 
 #[test]
-fn a_full_disk_refuses_until_it_has_room_and_loses_nothing() {
+fn full_disk_rejects_new_writes_and_preserves_earlier_ones() {
     let mut alone = Alone::new();
     let ticket = alone.set("a");
     for _ in 0..3 {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossip_sim::autoscaler::Autoscaler;
 
 #[test]
-fn tasks_and_locks_go_on_beside_an_autoscaler() {
+fn tasks_and_locks_make_progress_during_autoscaling() {
     for seed in 0..crate::size(crate::sized(1, 2), 4) {
         let step = Duration::from_secs(70);
         let (steps, rollouts) = crate::sized((4, 1), (3, 2));

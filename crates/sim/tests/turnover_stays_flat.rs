@@ -28,7 +28,7 @@ fn growth(mut run: Turnover, jobs: usize) -> [f64; 3] {
 }
 
 #[test]
-fn twice_as_many_writers_as_there_is_room_for_come_and_go() {
+fn writer_churn_beyond_max_writers_stays_within_limits() {
     let mut config = config(Duration::from_secs(900));
     config.broadcast.enabled = false;
     config.kv.max_value = 1024;

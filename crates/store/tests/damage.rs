@@ -75,7 +75,7 @@ fn read_with(files: &[(PathBuf, Vec<u8>)], name: &Path, bytes: &[u8]) -> Result<
 }
 
 #[test]
-fn damage_to_any_file_is_named_or_changes_nothing() {
+fn file_corruption_is_reported_or_harmless() {
     let count = std::env::var("GOSSIP_DAMAGES").map_or(1, |count| count.parse().unwrap());
     let (files, mut random) = (files(), fastrand::Rng::with_seed(1));
     let good = read_with(&files, Path::new(""), &[]).unwrap();

@@ -48,7 +48,7 @@ fn run_up_to(cluster: &mut Cluster, millis: usize) {
 }
 
 #[test]
-fn a_run_starts_once_through_any_restarts() {
+fn adopted_run_starts_once_across_restarts() {
     // In seed 446 the worker's request overtakes its advert.
     for seed in crate::sized(440..452, 420..460) {
         let size = 1 + seed as usize % 4;

@@ -25,7 +25,7 @@ fn not_done(cluster: &mut Cluster, member: usize) -> usize {
 }
 
 #[test]
-fn waiting_tasks_without_retries_survive_a_kill_of_their_owner_and_of_all() {
+fn waiting_tasks_without_retries_survive_owner_and_cluster_crashes() {
     for (killed, restarted) in [(1, 0), (3, 3)] {
         let mut cluster = backlog(1, 3);
         (0..killed).for_each(|member| cluster.crash(member));
@@ -37,7 +37,7 @@ fn waiting_tasks_without_retries_survive_a_kill_of_their_owner_and_of_all() {
 }
 
 #[test]
-fn no_task_without_retries_starts_on_both_sides_of_a_partition() {
+fn task_without_retries_starts_at_most_once_in_a_partition() {
     for seed in 0..crate::sized(4, 8) {
         let members = 2 + seed as usize % 4;
         let mut cluster = backlog(seed, members);

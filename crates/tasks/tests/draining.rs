@@ -29,7 +29,7 @@ fn a_task_that_needs_a_permit_starts_once_whenever_its_owner_leaves() {
 }
 
 #[test]
-fn an_orderly_stop_uses_no_try() {
+fn graceful_shutdown_consumes_no_task_attempts() {
     let mut cluster = Cluster::with_disks(1, 3);
     let job = cluster.submit_task(0, 100 * S, Task { retries: 1, ..Task::new(skill(), b"") });
     for turn in 0..6 {

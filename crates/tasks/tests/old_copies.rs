@@ -23,7 +23,7 @@ fn early_starter() -> Cluster {
 }
 
 #[test]
-fn the_first_member_after_a_stop_of_all_starts_no_cancelled_task() {
+fn first_member_after_full_shutdown_starts_no_cancelled_task() {
     let mut cluster = early_starter();
     cluster.start(1, 1);
     cluster.run(20 * S);
@@ -46,7 +46,7 @@ fn the_wait_for_other_keepers_ends_after_ten_minutes_or_a_removal() {
 }
 
 #[test]
-fn one_wrong_date_starts_and_expires_nothing() {
+fn one_incorrect_clock_neither_starts_nor_expires_tasks() {
     for (stopped, network_delay) in [(&[0][..], 0), (&[0], 20), (&[0, 1, 2], 0)] {
         let mut cluster = Cluster::with_disks(1, 3);
         let mut extras = Extras::default();

@@ -55,7 +55,7 @@ fn all_tasks_are_done_once_in_a_healthy_cluster() {
 }
 
 #[test]
-fn no_kept_task_is_lost_when_members_fail_and_come_back() {
+fn replicated_tasks_survive_crashes_and_restarts() {
     for seed in 1..=number_of_seeds(6) {
         let mut cluster = Cluster::new(seed, 12, 1);
         cluster.world.network.loss = 0.1;
@@ -78,7 +78,7 @@ fn no_kept_task_is_lost_when_members_fail_and_come_back() {
 }
 
 #[test]
-fn both_sides_of_a_partition_go_on_and_agree_afterwards() {
+fn task_results_converge_after_a_partition() {
     for seed in 1..=number_of_seeds(3) {
         let mut cluster = Cluster::new(seed, 20, 1);
         load(&mut cluster, 400, 1, |cluster, step| {
@@ -97,7 +97,7 @@ fn both_sides_of_a_partition_go_on_and_agree_afterwards() {
 }
 
 #[test]
-fn a_task_that_kills_its_workers_ends_after_its_retries() {
+fn task_that_crashes_its_workers_respects_the_retry_limit() {
     for seed in 1..=number_of_seeds(5) {
         let mut cluster = Cluster::new(seed, 12, 1);
         let job = cluster.submit(3, S);
@@ -127,7 +127,7 @@ fn a_task_without_retries_never_starts_twice() {
 }
 
 #[test]
-fn a_task_that_needs_a_permit_starts_once_even_in_a_partition() {
+fn task_with_permit_starts_at_most_once_in_a_partition() {
     for seed in 1..=number_of_seeds(5) {
         let mut cluster = Cluster::new(seed, 15, 1);
         cluster.mocks_committee = true;

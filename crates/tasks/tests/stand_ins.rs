@@ -29,7 +29,7 @@ pub(crate) fn without_retries() -> Task {
 }
 
 #[test]
-fn failures_at_a_member_that_is_cut_off_use_up_no_try() {
+fn failures_in_a_minority_consume_no_attempts() {
     let mut cluster = Cluster::new(1, 3, 0);
     let job = cluster.submit_task(0, S, Task { retries: 2, ..Task::new(skill(), b"x") });
     cut_off_member_2(&mut cluster);
@@ -79,7 +79,7 @@ fn a_sole_survivor_decides_once_the_dead_are_removed() {
 }
 
 #[test]
-fn a_result_outranks_the_failure_of_an_origin_that_was_cut_off() {
+fn success_overrides_failure_on_a_partitioned_origin() {
     let mut cluster = Cluster::new(1, 3, 0);
     let job = cluster.submit(2, S);
     cut_off_member_2(&mut cluster);

@@ -23,7 +23,7 @@ fn a_deleted_counter_becomes_a_tombstone_and_its_writers_keep_their_ids() {
 }
 
 #[test]
-fn a_writer_that_is_cut_off_holds_the_record_although_room_is_short() {
+fn partitioned_writer_does_not_resurrect_deleted_count() {
     let mut config = config();
     config.kv.max_entries = 16;
     config.membership.forget_after = Duration::from_secs(60);

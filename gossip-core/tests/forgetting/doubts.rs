@@ -34,7 +34,7 @@ fn with_half_done_copy() -> Cluster {
 }
 
 #[test]
-fn a_lost_write_takes_no_earlier_one_with_it() {
+fn lost_write_does_not_lose_earlier_write() {
     let mut cluster = with_half_done_copy();
     cluster.heal();
     assert!(cluster.has(1, "config") && cluster.has(3, "config"));

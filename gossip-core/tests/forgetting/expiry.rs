@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_reader_that_misses_a_renewal_deletes_nothing() {
+fn missed_ttl_renewal_on_a_reader_loses_no_data() {
     // After the longer cut the reader has forgotten the hidden keys, too.
     for seconds in [15, 200] {
         let mut cluster = cluster_of(3, None);

@@ -36,7 +36,7 @@ fn with_full_member(prepare: impl FnOnce(&mut Cluster)) -> Cluster {
 }
 
 #[test]
-fn sessions_come_and_go_while_a_member_is_down_and_none_returns_with_it() {
+fn deletes_free_space_while_a_member_is_down() {
     let mut cluster = cluster_of(3, MEMORY);
     cluster.put(1, "session/0");
     cluster.run(1);

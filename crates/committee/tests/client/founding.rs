@@ -33,7 +33,7 @@ fn the_same_command_everywhere_founds_one_committee_and_succeeds() {
 }
 
 #[test]
-fn foundings_that_share_a_member_never_both_succeed_through_restarts() {
+fn overlapping_bootstraps_never_both_succeed_across_restarts() {
     for seed in 1..=crate::sized(8, 20) {
         let mut cluster = Cluster::new(seed, 5);
         for _ in 0..4 {

@@ -43,7 +43,7 @@ fn a_flipped_bit_in_the_last_synced_record_costs_the_vote_until_the_others_give_
 }
 
 #[test]
-fn a_hung_or_full_disk_costs_its_member_no_lock() {
+fn member_with_hung_or_full_disk_keeps_its_locks() {
     // Member 0 proposes, and member 1 only votes.
     for holder in [0, 1] {
         for break_disk in [World::hang_disk, World::fill_disk] {

@@ -23,7 +23,7 @@ fn has_seat(cluster: &mut Cluster, observer: usize, member: usize) -> bool {
 }
 
 #[test]
-fn dead_seats_are_replaced_after_a_grace_time_until_none_of_the_first_is_left() {
+fn dead_seats_are_replaced_after_the_grace_period() {
     let mut cluster = sized(6, 3);
     cluster.claim(5, "door");
     for dead in 0..3 {

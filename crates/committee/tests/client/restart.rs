@@ -5,7 +5,7 @@ use gossip_sim::world::Application;
 use super::cluster::{Cluster, SECOND};
 
 #[test]
-fn a_restart_frees_no_lock_before_its_lease_is_over() {
+fn restart_does_not_release_locks_before_lease_expiry() {
     for holder in [2, 3] {
         let mut cluster = Cluster::seated(1, 4, 3);
         cluster.claim(0, "gate");
@@ -43,7 +43,7 @@ fn a_member_that_restarts_again_and_again_does_not_keep_its_old_lock() {
 }
 
 #[test]
-fn a_crash_loop_that_takes_other_locks_does_not_keep_the_old_one() {
+fn crash_looping_member_loses_its_previous_locks() {
     let mut cluster = Cluster::seated(1, 4, 3);
     cluster.claim(3, "door");
     let waiter = cluster.claim(1, "door");
@@ -58,7 +58,7 @@ fn a_crash_loop_that_takes_other_locks_does_not_keep_the_old_one() {
 }
 
 #[test]
-fn tokens_rise_across_a_new_founding() {
+fn fencing_tokens_increase_across_a_new_bootstrap() {
     let mut cluster = Cluster::seated(1, 1, 1);
     for _ in 0..5 {
         let number = cluster.claim(0, "door");

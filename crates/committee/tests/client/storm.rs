@@ -9,7 +9,7 @@ use crate::faults::cluster::seeds;
 const MEMBERS: usize = 5;
 
 #[test]
-fn locks_have_one_holder_and_no_waiter_is_forgotten() {
+fn locks_are_exclusive_and_starvation_free_under_faults() {
     for seed in seeds(crate::sized(1, 3)) {
         println!("seed {seed}");
         let mut cluster = Cluster::seated(seed, MEMBERS, 3);

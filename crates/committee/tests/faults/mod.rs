@@ -29,7 +29,7 @@ fn a_command_is_decided_once_and_known_to_all() {
 }
 
 #[test]
-fn crashes_splits_and_losses_change_no_decision() {
+fn decisions_are_consistent_despite_crashes_partitions_and_packet_loss() {
     for seed in seeds(crate::sized(1, 6)) {
         storm(seed, [3, 5, 7][seed as usize % 3], Faults::default());
     }
