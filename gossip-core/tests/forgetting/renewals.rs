@@ -98,6 +98,24 @@ fn a_write_right_after_a_restart_keeps_the_renewed_count() {
 }
 
 #[test]
+fn a_counter_restarts_from_zero_while_an_unrelated_member_is_down() {
+    let mut cluster = cluster_of(4, None);
+    // Member 3 reads the write late, so its copy expires a second after the others.
+    cluster.paused.extend([3]);
+    cluster.add(1, 10, ttl(30));
+    cluster.run(1);
+    cluster.paused.clear();
+    cluster.run(12);
+    cluster.crash(4);
+    cluster.run(17);
+
+    cluster.run_for(Duration::from_millis(100));
+    cluster.add(1, 1, ttl(30));
+    cluster.run(15);
+    assert_eq!(cluster.counts(), [1; 3]);
+}
+
+#[test]
 fn a_rejected_write_changes_nothing() {
     let mut cluster = with_counter(3);
     cluster.cut = |a, b| a == 2 || b == 2;

@@ -87,11 +87,16 @@ impl<P: Peer> KvMut<'_, P> {
         // A member that is down and has not seen the TTL needs the deletion, or its older content would be merged back
         // in. A member that has seen the TTL lets its copy expire, unless it renews the key.
         let all_know_ttl = expired.heads().iter().all(|head| state.stability.is_stable(head));
+        // An outage can last for a day, and a busy key is rewritten right after it expires. Its copies on live members
+        // may expire slightly later, so that write must still delete them.
+        let has_expired_everywhere = expired.expires.is_some_and(|at| cx.now.since(at) > max_silence(cx));
+        let may_be_renewed_unseen = all_know_ttl && has_expired_everywhere && !cx.table.down().is_empty();
+
         let is_writer_unreachable = |dot: &Dot<Identity>| match cx.table.find(dot.writer.id) {
             Some(index) => matches!(cx.table.row(index).status, Status::Suspect | Status::Down),
             None => !self.membership.hears_all(cx.table),
         };
-        all_know_ttl && !cx.table.down().is_empty() || expired.dots().iter().any(is_writer_unreachable)
+        may_be_renewed_unseen || expired.dots().iter().any(is_writer_unreachable)
     }
 
     /// Returns the salts, and thus the writer identity, for a write that drops an expired entry.
