@@ -119,3 +119,20 @@ async fn a_wrong_setting_is_named_before_anything_runs() {
     let again = free("b").data_dir(folder.path()).prefer_stored_name().start().await.unwrap();
     assert_eq!((again.name(), again.id()), ("a", first.id()));
 }
+
+#[test]
+fn text_contributions_are_counted_by_value() {
+    Network::run(4, async |net| {
+        let [a, b, c] = net.start(["a", "b", "c"]).await?;
+        for (node, version) in [(&a, "1.0"), (&b, "1.1"), (&c, "1.1")] {
+            node.contribute_text("version", version)?;
+        }
+        net.until(|| {
+            let Some(aggregate) = a.aggregate("version") else { return false };
+            aggregate.values.texts().is_some_and(|texts| texts.top(2) == [("1.1", 2), ("1.0", 1)])
+        })
+        .await;
+        assert_eq!(a.contribute("version", 1.0).unwrap_err().kind(), ErrorKind::Conflict);
+        Ok(())
+    });
+}
