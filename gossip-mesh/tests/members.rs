@@ -1,5 +1,6 @@
 //! Members, their start and their end, and the test kit.
 
+use gossip_core::aggregate::Values;
 use gossip_mesh::health::Kind;
 use gossip_mesh::members::MemberChange::{Down, Left, Up, Updated};
 use gossip_mesh::testing::Network;
@@ -129,10 +130,10 @@ fn text_contributions_are_counted_by_value() {
         }
         net.until(|| {
             let Some(aggregate) = a.aggregate("version") else { return false };
-            aggregate.values.texts().is_some_and(|texts| texts.top(2) == [("1.1", 2), ("1.0", 1)])
+            matches!(aggregate.values, Values::Texts(texts) if texts.top(2) == [("1.1", 2), ("1.0", 1)])
         })
         .await;
-        assert_eq!(a.contribute("version", 1.0).unwrap_err().kind(), ErrorKind::Conflict);
+        assert_eq!(a.contribute("version", 1.0).unwrap_err().kind, ErrorKind::Conflict);
         Ok(())
     });
 }

@@ -427,7 +427,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         // Writes and fingerprints are accepted from any sender. All other sections require a known sender.
         match section {
             Section::Entries(entries) if entries.bytes() == 0 => {
-                self.on_response_frame(cx, from, ResponseSection::Opening)
+                self.on_response_frame(cx, from, ResponseSection::Opening);
             }
             Section::Entries(entries) => self.handle_entries(cx, from, entries),
             Section::Delta(delta) => self.handle_repair_delta(cx, from, delta),

@@ -29,7 +29,7 @@ impl Layer<u64> for Observer {
     fn handle_event(&mut self, node: &mut Node<u64>, _: Instant, event: &Event<u64>) -> bool {
         match event {
             Event::Members(changes) => {
-                self.verdicts += changes.iter().filter(|it| it.change == MemberChange::Down).count()
+                self.verdicts += changes.iter().filter(|it| it.change == MemberChange::Down).count();
             }
             Event::Access => self.was_refused |= node.access_status().unwrap().refusal == Some(Refusal::Closed),
             Event::ForeignKey { .. } => self.unknown_keys += 1,

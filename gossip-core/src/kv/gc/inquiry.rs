@@ -205,7 +205,7 @@ impl<P: Peer> KvState<P> {
                 self.send_inquiry(cx, from.addr, Intent::Fates { number, fingerprint, runs });
             }
             Ok(Inquiry::Fates { number, is_same, stretches }) => {
-                self.handle_status_response(cx, from, number, is_same, stretches)
+                self.handle_status_response(cx, from, number, is_same, stretches);
             }
             Ok(Inquiry::AskPage { after }) => {
                 let last_writer = Identity::new(NodeId::from_bytes([u8::MAX; 16]), u64::MAX);

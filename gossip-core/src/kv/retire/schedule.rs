@@ -107,7 +107,7 @@ impl<P: Peer> KvState<P> {
         match cx.table.find(member).map(|index| cx.table.row(index).status) {
             Some(status) if status.is_live() => self.request_version(cx, member),
             None | Some(Status::Left) if cx.now >= heard_at + RESTART_TIME => {
-                self.handle_version_response(cx, member, false)
+                self.handle_version_response(cx, member, false);
             }
             _ => (),
         }
