@@ -8,8 +8,8 @@ mod skill;
 mod waiting;
 
 use crate::support;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::io::{BufRead as _, BufReader, PipeReader, PipeWriter, Write as _};
+use std::process::{Child, ChildStdin, Command, Stdio};
 
 use crate::support::{Agent, Site};
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 struct Session {
     process: Child,
     input: ChildStdin,
-    output: BufReader<ChildStdout>,
+    output: BufReader<PipeReader>,
     asked: u64,
     instructions: String,
 }
@@ -32,8 +32,17 @@ impl Session {
     }
 
     fn start(command: &mut Command) -> Self {
-        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (input, output) = (process.stdin.take().unwrap(), BufReader::new(process.stdout.take().unwrap()));
+        let (reader, writer) = std::io::pipe().unwrap();
+        Self::start_on_pipe(command, reader, writer)
+    }
+
+    /// Starts a session whose standard output is the given pipe.
+    fn start_on_pipe(command: &mut Command, reader: PipeReader, writer: PipeWriter) -> Self {
+        let mut process = command.stdin(Stdio::piped()).stdout(writer).spawn().unwrap();
+        // The command still owns the write end, which would keep the reader from reaching the end of the output.
+        command.stdout(Stdio::null());
+        let input = process.stdin.take().unwrap();
+        let output = BufReader::new(reader);
         let mut session = Self { process, input, output, asked: 0, instructions: String::new() };
         let client = json!({ "name": "test", "version": "1" });
         let hello = json!({ "protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": client });

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{Session, one, two};
-use crate::support::{Agent, Site, gossip_with_input, until};
+use crate::support::{Agent, Site, break_pipe, command, gossip_with_input, until};
 
 fn send(agent: &Agent, text: &str) {
     agent.run_with_input(&["send", "a"], text).ok();
@@ -58,8 +58,11 @@ fn an_answer_that_nobody_reads_takes_nothing() {
     let (agent, _) = one(&site, &[]);
     send(&agent, "text");
     let task = submit(&agent, "3 1 2");
-    let Session { mut process, mut input, output, .. } = Session::new(&site.arg("a.sock"));
-    drop(output);
+    let (reader, writer) = std::io::pipe().unwrap();
+    let mut server = command(&["--socket", &site.arg("a.sock"), "mcp"]);
+    let session = Session::start_on_pipe(&mut server, reader, writer.try_clone().unwrap());
+    let Session { mut process, mut input, output, .. } = session;
+    break_pipe(output.into_inner(), &writer);
     for (name, arguments) in [("receive_messages", json!({})), ("take_task", json!({ "skills": ["sort"] }))] {
         let params = json!({ "name": name, "arguments": arguments });
         writeln!(input, "{}", json!({ "jsonrpc": "2.0", "id": name, "method": "tools/call", "params": params }))

@@ -9,7 +9,7 @@ pub(crate) mod schema;
 
 use std::fmt::Debug;
 use std::fs::File;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader, PipeReader, PipeWriter, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
@@ -146,10 +146,19 @@ pub(crate) fn gossip_with_input(args: &[&str], input: impl AsRef<[u8]>) -> Ended
     }
 }
 
+/// Closes the read end of a pipe, and waits until writes fail.
+///
+/// Dropping the reader is not enough. If another test is starting a process, that process holds a copy of every
+/// descriptor until its `exec`.
+pub(crate) fn break_pipe(reader: PipeReader, mut writer: &PipeWriter) {
+    drop(reader);
+    until("a broken pipe", || writer.write_all(b"\n").is_err());
+}
+
 /// Runs `gossip` with a standard output whose reader is gone.
 pub(crate) fn gossip_without_reader(args: &[&str]) -> Ended {
     let (reader, writer) = std::io::pipe().expect("pipes can be made");
-    drop(reader);
+    break_pipe(reader, &writer);
     let output = command(args).stdout(writer).stderr(Stdio::piped()).output().expect("the binary runs");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     Ended { code: output.status.code().unwrap_or(-1), stdout: String::new(), stderr, bytes: Vec::new() }
