@@ -18,7 +18,7 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// A member that started this many milliseconds before this node counts as a contact.
+/// A member that started at least this many milliseconds before this node counts as a contact that has responded.
 const SENIOR_MS: u64 = 10_000;
 /// How long to wait for a name's remaining addresses, which may be stale or in another address family.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(8);
@@ -35,11 +35,11 @@ const MAX_SOURCES: usize = 16;
 #[non_exhaustive]
 pub enum Heard {
     Nobody,
-    /// At least one contact.
+    /// At least one contact has responded.
     Some,
-    /// Also the members that list this node as a contact, which have had time to find it.
+    /// In addition, the members that list this node as a contact have had time to find it.
     Callers,
-    /// Also all other contacts.
+    /// In addition, all other contacts have responded.
     All,
 }
 
@@ -50,7 +50,8 @@ pub(super) struct ContactCheck<P> {
     /// The address of the last successful join, which is not necessarily one of the contacts.
     joined_through: Option<P>,
     first_peer_at: Option<Instant>,
-    /// After this time any peer counts as the cluster, because the contacts may no longer exist.
+    /// How long to wait for a contact. After this time any peer is assumed to belong to the existing cluster, because
+    /// the contacts may no longer exist.
     pub(super) contact_timeout: Duration,
     /// The contacts whose keys this node has copied. `None` until it has a peer or is a cluster of one.
     heard: Option<Heard>,
@@ -78,7 +79,7 @@ impl<P: Peer> ContactCheck<P> {
         }
     }
 
-    /// Whether the node has peers, but none that is known to belong to the real cluster.
+    /// Whether the node has peers, but none of them is known to belong to the existing cluster.
     pub(super) fn is_stranded(&self) -> bool {
         self.heard == Some(Heard::Nobody)
     }
@@ -160,7 +161,8 @@ impl<P: Peer> ContactCheck<P> {
         oldest(node).into_iter().chain(others.map(|member| member.id)).take(MAX_SOURCES).collect()
     }
 
-    /// Behind NAT, the unresponsive contact may be this node itself. A join response reveals its public address.
+    /// Tries to learn this node's public address from a join response. Behind NAT, the unresponsive contact may be this
+    /// node itself.
     fn discover_public_address(&self, node: &mut Node<P>, now: Instant) {
         let is_due = self.check_at <= Some(now) && self.time_with_peers(now) < ADDRESS_TIMEOUT;
         if !is_due || !self.is_stranded() {

@@ -18,7 +18,7 @@ use crate::time::Instant;
 
 /// Minimum interval between two sync requests.
 const MIN_SYNC_DELAY: Duration = Duration::from_millis(10);
-/// The interval is the time since the first peer was found, divided by this number.
+/// The interval between sync requests is the time since the first peer was found, divided by this number.
 const SYNC_DELAY_DIVISOR: u32 = 4;
 /// A member that started this many milliseconds before this node is assumed to have the keys.
 const ESTABLISHED_MS: u64 = 60_000;
@@ -26,8 +26,8 @@ const ESTABLISHED_MS: u64 = 60_000;
 const MAX_JOINING_SOURCES: usize = 16;
 /// How long to wait for unresponsive contacts and former members, in multiples of `membership.join_retry`.
 const CONTACT_RETRIES: u32 = 3;
-/// How long to wait for missing members and metadata without progress, in the same unit. To allow for slow networks,
-/// twice the time taken so far is added, up to `membership.join_timeout`.
+/// How long to wait for missing members and metadata without progress, in multiples of `membership.join_retry`. To
+/// allow for slow networks, twice the time taken so far is added, up to `membership.join_timeout`.
 const MEMBER_LIST_RETRIES: u32 = 8;
 
 #[derive(Debug)]
@@ -148,7 +148,8 @@ impl InitialSync {
         node.set_joining(matches!(self.step, Step::Discovering | Step::Copying(_)));
     }
 
-    /// A node with no contact but itself becomes a cluster of one, unless its former peers find it soon.
+    /// Waits briefly for former peers to find a node that has no contact but itself. If none does, the node becomes a
+    /// cluster of one.
     fn wait_alone<P: Peer>(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
         let retry = node.config().membership.join_retry;
         let wait = if self.had_peers {

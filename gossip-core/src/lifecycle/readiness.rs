@@ -17,7 +17,7 @@ use crate::time::{Instant, earliest};
 pub struct Readiness<P> {
     initial_sync: InitialSync,
     contact_check: ContactCheck<P>,
-    /// Set after an event that may allow progress.
+    /// When to call `advance` next. It is set after an event that may allow progress.
     check_at: Option<Instant>,
 }
 
@@ -27,8 +27,8 @@ impl<P: Peer> Readiness<P> {
         let mut readiness = Self::for_member(node, true, now);
         let config = &node.config().membership;
         readiness.contact_check.contact_timeout = config.join_timeout;
-        // A quick restart goes unnoticed. The cluster finds the node with a regular probe, and then syncs its member
-        // list.
+        // Other members do not notice a quick restart. Allow time for one of them to reach this node with a regular
+        // probe, and then to sync the member list.
         readiness.initial_sync.sole_contact_wait = (config.probe_interval + config.effective_sync_interval()) * 2;
         readiness
     }
@@ -72,8 +72,9 @@ impl<P: Peer> Readiness<P> {
 /// The individual steps, for `gossip-member`, whose committee may require more contacts than readiness does.
 #[doc(hidden)]
 impl<P: Peer> Readiness<P> {
-    /// A full member may bootstrap a committee, so new nodes that find it never substitute for its unresponsive
-    /// contacts. If its address is not fixed, no other member can look for it, so it does not wait to be found.
+    /// Starts tracking readiness for a member that may bootstrap a committee. Such a member keeps waiting for its
+    /// contacts even if other new nodes find it. If `is_fixed` is false, its address is not fixed and no other member
+    /// can look for it, so it does not wait to be found.
     pub fn for_member(node: &Node<P>, is_fixed: bool, now: Instant) -> Self {
         Self {
             initial_sync: InitialSync::new(node, is_fixed, now),
@@ -82,7 +83,8 @@ impl<P: Peer> Readiness<P> {
         }
     }
 
-    /// Returns whether this call changed [`Self::is_stranded`] from true to false.
+    /// Advances the synchronisation towards the level `wanted`. Returns whether this call changed [`Self::is_stranded`]
+    /// from true to false.
     pub fn advance_until(&mut self, wanted: Heard, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) -> bool {
         self.check_at = None;
         self.initial_sync.advance(node, contacts, now);
@@ -111,7 +113,7 @@ impl<P: Peer> Readiness<P> {
         self.initial_sync.is_done()
     }
 
-    /// Whether the member has peers, but none that is known to belong to the real cluster.
+    /// Whether the member has peers, but none of them is known to belong to the existing cluster.
     pub fn is_stranded(&self) -> bool {
         self.contact_check.is_stranded()
     }
@@ -121,7 +123,8 @@ impl<P: Peer> Readiness<P> {
         self.initial_sync.has_failed(node, now)
     }
 
-    /// Returns false, even for [`Heard::Nobody`], until the member has a peer or is a cluster of one.
+    /// Whether the member has reached the level `wanted`. Returns false, even for [`Heard::Nobody`], until the member
+    /// has a peer or is a cluster of one.
     pub fn has_heard(&self, wanted: Heard) -> bool {
         self.contact_check.has_heard(wanted)
     }

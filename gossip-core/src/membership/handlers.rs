@@ -206,8 +206,8 @@ impl<P: Peer> Membership<P> {
             {
                 handshake.merge = Merge::Always;
             }
-            // If this node considers the contact down, notify it now, because it may get no other chance to refute
-            // that.
+            // If this node considers the contact down, notify the contact now, because it may get no other chance to
+            // refute the verdict.
             if let Some(index) = down_sender(cx, from) {
                 self.send_verdict(cx, from, index);
             }
@@ -285,7 +285,7 @@ impl<P: Peer> Membership<P> {
         self.notify_if_down(cx, from);
     }
 
-    /// If this node considers the sender down, immediately sends it that record so that it can refute it (Lifeguard's
+    /// If this node considers the sender down, immediately sends it the verdict so that it can refute it (Lifeguard's
     /// buddy system, §IV-C).
     #[cfg_attr(feature = "fast", inline)]
     pub(super) fn notify_if_down(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
@@ -296,8 +296,8 @@ impl<P: Peer> Membership<P> {
 
     #[cfg_attr(feature = "fast", cold)]
     fn notify_down_sender(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex) {
-        // A recheck is a datagram to the member's advertised address, so on any other path the verdict must be sent
-        // instead.
+        // A recheck pings the member's advertised address with a datagram. If the packet arrived any other way, skip
+        // the recheck and send the verdict.
         let can_recheck = from.is_known() && from.lane == Lane::Datagram;
         if !can_recheck || self.may_correct(cx, from, index) {
             self.send_verdict(cx, from, index);
@@ -311,7 +311,7 @@ impl<P: Peer> Membership<P> {
     }
 }
 
-/// Returns the sender's row if this generation of it is considered down, or was before it was marked as left.
+/// Returns the sender's row if its current generation is considered down, or was down before it was marked as left.
 fn down_sender<P: Peer>(cx: &Cx<'_, P>, from: &Source<'_, P>) -> Option<MemberIndex> {
     from.row.filter(|index| {
         let row = cx.table.row(*index);

@@ -13,7 +13,7 @@ pub(crate) const LATE: Duration = Duration::from_secs(1);
 /// individual slow members are not mistaken for local lag.
 const LATE_ANSWERS: u8 = 6;
 /// Number of consecutive fast responses that ends the lag. Each must be `SPEEDUP` times faster than all responses
-/// during it.
+/// during the lag.
 const EARLY_ANSWERS: u8 = 3;
 pub(crate) const SPEEDUP: u32 = 4;
 

@@ -19,7 +19,8 @@ const MIN_SAMPLE_BYTES: usize = 4000;
 const REPAIR_TIME: Duration = Duration::from_millis(600);
 /// The queueing delay that a sender may cause in order to probe for more bandwidth.
 const QUEUE_TIME: Duration = Duration::from_millis(250);
-/// Limits that queue to fit within the 1 MiB that a transport buffers per peer.
+/// Maximum size of the queue that `QUEUE_TIME` allows, chosen to fit within the 1 MiB that a transport buffers per
+/// peer.
 const MAX_QUEUE_BYTES: u64 = 768 << 10;
 /// Bytes that may always be in flight to a member.
 const MIN_IN_FLIGHT: usize = 16 << 10;

@@ -103,8 +103,8 @@ impl<P: Peer> Prober<P> {
         self.probe.as_ref().filter(|probe| probe.due <= now).map(|probe| &probe.to)
     }
 
-    /// Continues the probe. The path is narrow once `enough` short pings were answered, and no long one. `deadline` is
-    /// the time for the next step, or `None` if the peer is gone.
+    /// Advances the probe. The path is narrow once `enough` small pings have been acked and no full-size ping has.
+    /// `deadline` is the time for the next step, or `None` if the peer is gone.
     pub(crate) fn step(&mut self, enough: u32, deadline: Option<Instant>) -> Step<P> {
         let Some(mut probe) = self.probe.take() else { return Step::Undecided };
         if probe.passed >= enough {

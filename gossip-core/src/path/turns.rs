@@ -24,14 +24,15 @@ struct LateTurn {
 }
 
 impl Turns {
-    /// Records a turn that was scheduled for `due`, and counts as late after `grace`. Returns whether the node had
-    /// stalled.
+    /// Records a turn that was scheduled for `due`. The turn is late if it runs more than `grace` after that. Returns
+    /// whether the node had stalled.
     ///
     /// A late turn that follows a similar one within the grace period is not a stall. This prevents the grace period
     /// from being renewed indefinitely, so that timers fire however slow the loop is.
     pub(crate) fn record(&mut self, now: Instant, due: Instant, grace: Duration) -> bool {
         let gap = now.since(core::mem::replace(&mut self.last_at, now));
-        // Use a tighter threshold, because a slow loop sometimes comes near a deadline by chance.
+        // If the loop is already known to be slow, a smaller delay counts as late, because such a loop sometimes runs
+        // close to a deadline by chance.
         let is_usual = now > due + grace / 8 && self.late.is_some_and(|late| gap > grace && gap <= late.gap * 2);
         let is_stall = now > due + grace && !is_usual;
         if is_usual || is_stall {

@@ -10,11 +10,11 @@ use crate::membership::{ME, MemberIndex, Status, Table};
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Number of attempts to find a second relay, including the current one, after which the first is reported as the only
-/// one.
+/// Number of attempts to find a second relay, including the current attempt, after which the relay in use is reported
+/// as the only one.
 const BACKUP_ATTEMPTS: u8 = 3;
 
-/// How a node reaches a member for which plain delivery to the advertised address does not apply. It is returned by
+/// How a node reaches a member when it does not simply send to the member's advertised address. It is returned by
 /// [`crate::Node::route`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -31,7 +31,8 @@ impl<P: Peer> Relay<P> {
         let is_relayed = matches!(self.next_hop(cx.table, cx.now, row, Lane::Datagram), NextHop::Relay(_));
         let stream = cx.table.stream_mut(row);
         if is_relayed && stream.is_doubted(cx.now) {
-            // Fragments have failed too, and no probe covers a relay's connections, so try streams again.
+            // Relayed fragments have been lost too. Connections through a relay are never probed, so switch back to the
+            // stream lane now.
             stream.handle_tested();
         } else {
             stream.handle_unanswered(cx.now);

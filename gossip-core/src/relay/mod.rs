@@ -111,7 +111,7 @@ pub(crate) struct Relay<P> {
     pub(crate) frames: Queue<P>,
     /// Number of deferred datagrams that carry fragments of this node's own frames.
     own_fragments: usize,
-    /// Whether a queued datagram is sent before this node's own packets. The two alternate.
+    /// Whether this layer's next queued datagram is sent before this node's own packets. The two kinds take turns.
     pub(crate) has_turn: bool,
     /// The id of the most recently fragmented packet.
     pub(crate) fragmented_packet_id: u16,

@@ -134,7 +134,8 @@ impl<P: Peer> Relay<P> {
             }
             let echo = Path { flags: 0, token: 0, echo: path.token, addr: path.addr.clone() };
             self.send_probe(cx, PathProbe { row, next_hop, path: echo, max_len: None });
-            // Otherwise no search is needed, because replies follow the route of the next incoming packet.
+            // Search for a return path only if NAT is involved. Otherwise, replies follow the route of the next
+            // incoming packet.
             if path.has(flag::SEARCH) && (is_behind_nat || self.nat.has(relay)) {
                 self.search(cx, row, false);
             }
@@ -246,7 +247,8 @@ impl<P: Peer> Relay<P> {
     /// Handles a datagram from an unverified address of a member behind NAT.
     pub(super) fn handle_new_source(&mut self, cx: &mut Cx<'_, P>, ingress: &Ingress<'_, P>) {
         let Ingress { row, from, advertised_relay, unsealed: None, .. } = *ingress else { return };
-        // The member's relay must follow the address change immediately, and so must every member if it has no relay.
+        // This node must follow the address change immediately if it is the member's relay, or if the member has no
+        // relay.
         let is_urgent = advertised_relay
             .and_then(|advertised_relay| cx.table.find_live(advertised_relay))
             .is_none_or(|relay| relay == ME);

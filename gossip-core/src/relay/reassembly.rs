@@ -10,8 +10,8 @@ use crate::membership::MemberIndex;
 use crate::time::Instant;
 use crate::wire::relay::Piece;
 
-/// One relay may carry the fragments of all senders, so it can use the whole limit. [`MIN_FRAGMENT`] bounds the number
-/// of fragments.
+/// The limits on partially received packets. One relay may carry the fragments of all senders, so a single sender can
+/// use the whole limit. [`MIN_FRAGMENT`] bounds the number of fragments.
 const LIMITS: ReassemblyLimits = ReassemblyLimits { messages: 32, messages_per_sender: 32, pieces: usize::MAX };
 /// Time after which an incomplete packet is dropped.
 const LIFETIME: Duration = Duration::from_secs(5);

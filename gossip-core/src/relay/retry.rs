@@ -12,8 +12,8 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// The minimum interval between retries of the direct path, and the maximum for a broken link and for a member behind
-/// NAT.
+/// The minimum interval between retries of the direct path. The maximum is `MAX_RETRY_BROKEN_LINK` for a broken link,
+/// and `MAX_RETRY_NAT` for a member behind NAT.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
 const MAX_RETRY_BROKEN_LINK: Duration = Duration::from_secs(12);
 const MAX_RETRY_NAT: Duration = Duration::from_secs(600);

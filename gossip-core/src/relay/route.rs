@@ -252,13 +252,14 @@ impl<P: Peer> Relay<P> {
         if relay.is_none() && advertised_relay.is_none() && !self.routes.contains_key(&row) {
             return;
         }
-        // All packets for a member behind NAT pass through its relays, so that says nothing about the return path.
+        // All packets for a member behind NAT pass through its relays, so such a relay says nothing about the return
+        // path.
         let detour = relay.filter(|relay| !ingress.is_probe && *relay != row && !self.nat.has(*relay));
         let detour = detour.filter(|_| advertised_relay.is_none() && !self.is_behind_nat(cx.table, row));
         let detour = detour.filter(|_| self.ignore_routes_until <= cx.now);
         self.has_seen_nat |= advertised_relay.is_some();
-        // If either side is slow to read, a path change takes that long to be noticed, and packets take as long again
-        // to arrive.
+        // If either side is slow to read its packets, extend the hold time: the echo delay postpones both the detection
+        // of a path change and the arrival of packets that were still in flight.
         let hold = HOLD + echo_delay(cx, row) * 3;
         let (now, routes) = (cx.now, self.routes_mut(cx, row));
         if let Some(advertised_relay) = advertised_relay {

@@ -39,7 +39,7 @@ pub(super) struct Search {
     ended: Option<Instant>,
     /// Number of consecutive failed searches.
     failures: u8,
-    /// Whether the next relayed echo selects its relay.
+    /// Whether several relays are being raced, in which case the relay that delivers the next echo is selected.
     pub(super) is_race: bool,
 }
 
@@ -148,7 +148,8 @@ impl<P: Peer> Relay<P> {
         relays.dedup();
         relays.iter().for_each(|relay| self.probe_relay(cx, row, *relay, flags));
         if round == 2 {
-            // Relays reject a member that they consider down, and it can learn of that only over the direct path.
+            // Relays reject a member that they consider down, so only the direct path can notify that member of the
+            // verdict.
             self.routes_mut(cx, row).route.via = None;
         }
         if has_room && !is_named && matches!(round, 1 | 2) {
@@ -167,7 +168,7 @@ impl<P: Peer> Relay<P> {
         if is_lossy && !self.has_seen_nat { LOSSY_ROUNDS } else { 0 }
     }
 
-    /// Probes a member as a relay after it has reached the target in an indirect probe.
+    /// Probes a helper as a relay, after the helper has reached the target in an indirect probe.
     pub(super) fn try_helper(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, helper: MemberIndex) {
         let next = self.routes_of(cx.table, row).and_then(|routes| routes.search.next);
         if next.is_some_and(|(round, _)| round >= self.lossy_rounds(cx)) {

@@ -21,8 +21,8 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// How long a contact is also retried between rounds after it leaves. It may restart without its state, in which case
 /// it forms a separate cluster until another member contacts it.
 pub(crate) const RESTART_TIME: Duration = Duration::from_secs(30);
-/// During that time, the cluster's total retry rate is about that of this many members each retrying three times per
-/// `membership.join_retry`.
+/// During `RESTART_TIME`, the whole cluster retries the contact about as often as this many members would if each
+/// retried three times per `membership.join_retry`.
 const EAGER_MEMBERS: usize = 8;
 
 #[derive(Debug)]

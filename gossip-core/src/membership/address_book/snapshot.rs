@@ -124,7 +124,8 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let config = &cx.config.membership;
-        // The live members come first in the list, but the snapshot does not record how many there are.
+        // Try both the first entries and some random ones. The live members come first in the list, but the snapshot
+        // does not record how many there are.
         let random = (0..INITIAL_JOINS / 2).map(|_| &members[cx.rng.below(members.len())]);
         let first = if members.len() <= INITIAL_JOINS { INITIAL_JOINS } else { INITIAL_JOINS / 2 };
         let asked: Vec<_> = members.iter().take(first).chain(random).collect();

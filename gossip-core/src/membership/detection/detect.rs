@@ -149,8 +149,9 @@ impl<P: Peer> Membership<P> {
         check.claim.is_some() || check.pings_sent > 1
     }
 
-    /// Piggybacks a claim that a member is down or has left on a packet to that member, so that it can refute it. This
-    /// happens only between the check's first and second ping, and not while many recent claims have been false.
+    /// Piggybacks a claim that a member is down or has left on a packet to that member, so that the member can refute
+    /// the claim. This happens only between the check's first and second ping, and not while many recent claims have
+    /// been false.
     pub(crate) fn write_claim_against(
         &self,
         now: Instant,

@@ -43,8 +43,8 @@ impl Split {
         self.is_alone() || self.missing() >= MIN_MISSING && self.missing() * MIN_MISSING_DIVISOR >= self.roster
     }
 
-    /// Whether a partition persists. The threshold is half of that for its start, so that one member cannot toggle the
-    /// state.
+    /// Whether a reported partition persists. The threshold is half of the one for reporting a new partition, so that a
+    /// single member cannot toggle the state.
     fn continues_partition(self) -> bool {
         self.is_alone() || self.missing() * 2 >= MIN_MISSING && self.missing() * MIN_MISSING_DIVISOR * 2 >= self.roster
     }

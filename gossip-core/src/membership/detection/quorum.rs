@@ -46,7 +46,7 @@ pub(in crate::membership) enum Evidence {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Starts suspecting a member that does not respond although its helpers do.
+    /// Starts suspecting a member that does not respond, although the helpers that were asked to ping it do.
     pub(in crate::membership) fn suspect(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         check.stage = Stage::Suspected;
@@ -390,8 +390,8 @@ impl<P: Peer> Membership<P> {
 fn is_known_slow<P: Peer>(cx: &Cx<'_, P>, member: Identity) -> bool {
     let Some(index) = cx.table.find(member.id) else { return false };
     let timeout = cx.config.membership.suspicion.patience;
-    // If all responses are late, this node may be the slow one, in which case the last ping is already a round trip
-    // old.
+    // If all responses are late, this node may be the slow one. The member's last ping was then already a round trip
+    // old when this node read it, so shorten the window by that much.
     let recently = cx.now.saturating_sub(timeout.saturating_sub(cx.table.typical_round_trip()));
     cx.table.live_row(index).is_some_and(|row| row.member == member)
         && timing::is_peer_delayed(cx, index)

@@ -70,7 +70,8 @@ impl Accusations {
         &self.ranked[..count.min(self.ranked.len())]
     }
 
-    /// Returns the observers that reported within the last `validity`, and whose own timeout is at most `silent`.
+    /// Returns the observers whose reports count as confirmations. A report counts if it is no older than `validity`,
+    /// and the suspect has been unresponsive (`silent`) for at least that observer's own suspicion timeout.
     pub(in crate::membership) fn confirmed<P: Peer>(
         &self,
         now: Instant,

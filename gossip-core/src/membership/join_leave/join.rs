@@ -68,7 +68,8 @@ impl<P: Peer> Joining<P> {
 impl<P: Peer> Membership<P> {
     /// Joins through a contact supplied by the application, and reports the outcome.
     pub(crate) fn join(&mut self, cx: &mut Cx<'_, P>, contact: P, source: AddressSource) -> Result<(), CommandError> {
-        // A contact that is resolved during the hand-over may be the only member that can receive this node's writes.
+        // Contacts that are resolved during the handoff of a graceful leave are still joined, because one of them may
+        // be the only member that can receive this node's writes.
         let is_allowed = if source == AddressSource::Join { self.accepts_commands() } else { self.is_running() };
         if !is_allowed {
             return Err(CommandError::Leaving);

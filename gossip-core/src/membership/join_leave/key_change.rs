@@ -8,8 +8,8 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// For this long, an unresponsive member may merely be waiting for the new key. This grace period makes it unnecessary
-/// to accept the old and new keys concurrently.
+/// The grace period for a key change, during which an unresponsive member may merely be waiting for the new key.
+/// Because of this period, nodes do not need to accept the old and new keys concurrently.
 const KEY_CHANGE_TIME: Duration = Duration::from_secs(10);
 
 impl<P: Peer> Membership<P> {

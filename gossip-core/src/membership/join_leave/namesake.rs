@@ -159,7 +159,7 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Handles a JOIN whose id is live at another address in the table, by pinging that address.
+    /// Handles a JOIN from a node whose id belongs to a live member at another address, by pinging that member.
     pub(in crate::membership) fn check_duplicate_id(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -28,7 +28,8 @@ const STEP_DIVISOR: i64 = 2;
 const ERROR_DIVISOR: i64 = 4;
 /// A sample's deviation is clamped to this many nanoseconds, so it moves the coordinate by at most half as much.
 const MAX_DEVIATION: i64 = 50_000_000;
-/// One in this many acks to heartbeat pings carries the coordinate. Including random pings, one ack in four does.
+/// One in this many acks to heartbeat pings carries the coordinate. Acks to random pings always carry it, so overall
+/// one ack in four does.
 const SEND_EVERY: u32 = 16;
 /// A node with fewer samples than this includes its coordinate in every ack.
 const WARM_UP_SAMPLES: u8 = 64;
@@ -139,7 +140,8 @@ impl Coordinates {
         self.packed = pack(self.at, self.height, self.error);
     }
 
-    /// Stores a member's coordinate. This node's own is updated only if it arrived with the ack to one of its pings.
+    /// Stores a member's coordinate. This node updates its own coordinate only if the member's arrived with the ack to
+    /// one of this node's pings.
     pub(in crate::membership) fn learn<P: Peer>(
         &mut self,
         table: &mut Table<P>,

@@ -90,8 +90,8 @@ impl<P: Peer> Table<P> {
     }
 
     /// Like [`Self::response_timeout`], but for a member that has been reported down. Without enough samples, it
-    /// assumes the latency of the faster members, because a false positive is corrected quickly whereas a long timeout
-    /// would delay every true report.
+    /// assumes the latency of the faster members, because a false positive is corrected quickly, whereas a long timeout
+    /// would delay the detection of every real failure.
     pub(super) fn timeout_for_reported(&self, index: MemberIndex) -> Duration {
         self.path_like(index, self.paths.typical.prompt_round_trip()).timeout()
     }

@@ -61,7 +61,7 @@ const _: () = assert!(size_of::<MemberState>() <= 48);
 pub(in crate::membership) struct Health {
     pub(in crate::membership) refutations: Refutations,
     pub(in crate::membership) ack_delay: AckDelay,
-    /// Rate limit for verifying this member's verdicts, and claims that it has left.
+    /// Rate limit for verifying the verdicts that this member has issued, and claims that this member has left.
     pub(in crate::membership) claims: ReportLimiter,
     /// Rate limit for acting on this member's suspicion reports.
     pub(in crate::membership) suspicions: ReportLimiter,

@@ -325,8 +325,9 @@ impl<P: Peer> Membership<P> {
             return Applied::Older;
         }
         if record.member.generation > cx.me.generation {
-            // A live later generation needs no action here. If it is reported as down or left, this node must supersede
-            // the record, or it would be considered dead under a generation that it never had.
+            // The record has a later generation than this node. If it says alive, no action is needed here. If it says
+            // down or left, this node must supersede it, or others would consider this node dead under a generation
+            // that it never had.
             if record.claim != Claim::Alive && self.is_running() {
                 cx.stats.refutations += 1;
                 self.take_generation_after(cx, record.member.generation);
@@ -349,7 +350,8 @@ impl<P: Peer> Membership<P> {
         explain!(WARN, incarnation, "record refuted: other members have this node as down, or in another state");
         cx.stats.refutations += 1;
         cx.table.signals.raise(crate::relay::Signal::Refuted);
-        // This gives the new record the extra retransmissions of any member that appeared to fail.
+        // Count this as a refutation, so that the new record gets the extra retransmissions that are given to a member
+        // that appeared to fail.
         cx.table.state_mut(ME).health_mut().refutations.record(cx.now);
         let mut answer = cx.table.record(ME);
         if incarnation < MAX_INCARNATION {

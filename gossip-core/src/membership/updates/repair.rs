@@ -156,8 +156,9 @@ impl<P: Peer> Repair<P> {
         self.served.1 <= MAX_SERVED
     }
 
-    /// Returns the number for the next received page. Numbers wrap around, so a member may still be marked with it from
-    /// an old page. Its record is then omitted from this response, but included in the next.
+    /// Returns the number for the next received page, which is used to mark the members that the page lists. Numbers
+    /// wrap around, so a member may still have the same mark from an old page. Its record is then omitted from the
+    /// response to this page, but included in the next response.
     fn number_page(&mut self) -> u16 {
         self.pages = self.pages.wrapping_add(1).max(1);
         self.pages

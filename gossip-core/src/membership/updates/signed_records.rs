@@ -106,7 +106,7 @@ impl<P: Peer> Membership<P> {
             let mut rest = packet.signatures();
             let mut passes = core::iter::from_fn(|| (!rest.is_empty()).then(|| Signatures::take(&mut rest).pass));
             if !passes.any(|pass| signer.admits(cx, sender.id, pass)) {
-                // It may present one later. Until then it is limited to requests and responses.
+                // The sender may present a certificate later. Until then it is limited to requests and responses.
                 return if signer.takes_passes(sender.id) { Ok(Proof::Shared) } else { Err(PacketError::Denied) };
             }
         }
@@ -125,8 +125,8 @@ impl<P: Peer> Membership<P> {
             Section::Ping(_) => {
                 self.request_signature(cx, from);
                 self.handle_possible_replay(cx, from, section);
-                // After a partition, pings use the shared cluster key. The sender must learn of its verdict, or it
-                // would stay down.
+                // After a partition, pings use the shared cluster key. The sender must be notified that it was declared
+                // down, or it would stay down.
                 if self.is_running() && from.row.is_some_and(|row| cx.table.row(row).addr == *from.addr) {
                     self.notify_if_down(cx, from);
                 }
@@ -219,8 +219,8 @@ impl<P: Peer> Membership<P> {
         if let Some(signer) = &mut self.signing.0 {
             signer.heard = signer.heard.max(record.member.generation);
         }
-        // A node that is alone after a restart may not know who declared it down, and cannot learn of that member while
-        // it is considered down.
+        // A node that is alone after a restart may not know the member that declared it down, so it cannot verify that
+        // member's signature. It also cannot learn of that member until it has refuted the verdict.
         let is_alone = heard && cx.table.live().len() == 1 && matches!(record.claim, Claim::Down { .. });
         if is_self_signed || is_alone || self.is_signed_by_member(cx, record, signatures) {
             self.apply_to_me(cx, record);

@@ -168,8 +168,8 @@ impl Signing {
         }
     }
 
-    /// Whether to believe that this node once had at least this generation. With a key pair, only its own signature
-    /// proves that.
+    /// Whether to trust a report that this node once had at least this generation. If the node has a key pair, only a
+    /// record with its own signature proves that.
     pub(in crate::membership) fn has_heard(&self, generation: u64) -> bool {
         self.0.as_ref().is_none_or(|signer| signer.heard >= generation)
     }
@@ -233,8 +233,8 @@ impl Signer {
         self.accepts(id)
     }
 
-    /// Returns a member's verified certificate. A record's signature does not cover the accompanying certificate, so
-    /// anyone could omit or alter that one.
+    /// Returns a member's verified certificate. The certificate that accompanies a record cannot be relied on, because
+    /// the record's signature does not cover it and anyone could omit or alter it.
     pub(super) fn pass(&self, id: NodeId) -> Option<Signature> {
         self.admitted.get(&id).copied()
     }

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// Number of samples that an estimate averages over. Jitter of tens of milliseconds cancels out.
+/// Number of samples that an estimate averages over, which is enough to cancel out tens of milliseconds of jitter.
 const AVERAGED_SAMPLES: i64 = 256;
 /// Period over which messages are counted.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);

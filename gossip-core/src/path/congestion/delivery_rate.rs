@@ -1,4 +1,5 @@
-//! Counts the parts transferred per round trip, which estimates the bandwidth-delay product.
+//! Counts the parts (chunks of a large payload) transferred per round trip, which estimates the bandwidth-delay
+//! product.
 
 use core::time::Duration;
 

@@ -1,6 +1,7 @@
-//! The congestion window for downloading a large payload, which limits the parts requested from one partner at a time.
-//! It targets a queueing delay of a few milliseconds (LEDBAT, RFC 6817), so that urgent packets are not held up. It
-//! reacts to loss only if there is also queueing delay, or if the loss is very high.
+//! The congestion window for downloading a large payload. It limits how many *parts* (chunks of the payload) are
+//! requested at a time from one *partner* (a member that supplies them). It targets a queueing delay of a few
+//! milliseconds (LEDBAT, RFC 6817), so that urgent packets are not held up. It reacts to loss only if there is also
+//! queueing delay, or if the loss is very high.
 //!
 //! A path with a high bandwidth-delay product holds thousands of parts, so large windows grow multiplicatively. Their
 //! requests are paced, because a burst would build a queue long before the path is saturated.
@@ -15,7 +16,7 @@ use crate::time::Instant;
 const MIN_TARGET_DELAY: i32 = 10_000 / 64;
 /// Maximum target delay: 200 ms. Timestamps wrap around after four seconds.
 const MAX_TARGET_DELAY: i32 = 20 * MIN_TARGET_DELAY;
-/// The target is at least the round trip divided by this.
+/// The target delay is at least the round-trip time divided by this value.
 const TARGETS_PER_ROUND_TRIP: u32 = 10;
 /// Fixed-point scale of window sizes, in units per part.
 const SCALE: u32 = 64;
@@ -27,7 +28,7 @@ const UNPROVEN_WINDOW: u32 = 128 * SCALE;
 const HEADROOM: u32 = 3;
 /// Slow start ends at this size. Doubling a larger window could overrun a short queue by megabytes.
 const MAX_DOUBLED_WINDOW: u32 = 1024 * SCALE;
-/// Enough for 600 Mbit/s over 250 ms.
+/// Maximum window size, which is enough for 600 Mbit/s at an RTT of 250 ms.
 const MAX_WINDOW: u32 = 16_384 * SCALE;
 /// Maximum number of parts requested in a burst. A window above this size is *large*, and is paced.
 const BURST: u32 = 32;

@@ -22,7 +22,7 @@ pub(crate) struct Pacing {
     rate: u64,
     /// The size of the bucket in tokens.
     depth: u64,
-    /// A packet may overdraw the bucket, and then the next one waits.
+    /// The available tokens. A packet may overdraw the bucket, in which case the next packet waits.
     bucket: TokenBucket,
 }
 
@@ -61,7 +61,7 @@ impl Pacing {
         self.bucket.missing() < self.depth
     }
 
-    /// Spends the tokens for a packet. Returns true if this starts to block non-urgent packets.
+    /// Spends the tokens for a packet. Returns true if non-urgent packets become blocked as a result.
     pub(crate) fn spend(&mut self, bytes: usize) -> bool {
         let before = self.is_short();
         if self.rate > 0 {

@@ -40,8 +40,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Probes random members, whose echoes report this node's observed address. The unresponsive members cannot report
-    /// it if they are behind NAT too.
+    /// Asks random members for this node's observed address, which their echoes report. The members that have stopped
+    /// responding cannot report it if they are behind NAT too.
     pub(in crate::relay) fn request_observed_address(&mut self, cx: &mut Cx<'_, P>) {
         if self.nat.is_behind_nat || self.lossy_rounds(cx) > 0 || cx.now < self.budget.asked_for_address + CHECK_PAUSE {
             return;
@@ -98,8 +98,8 @@ impl<P: Peer> Relay<P> {
         let by_stream = self.nat.is_stream_only || is_lost && round >= DATAGRAM_ROUNDS;
         for row in candidates {
             self.test_addresses(cx, row, flag::KEEP, round >= TRIGGER_ONLY_ROUNDS);
-            // If datagrams reach some members, only the member that triggered discovery can show that they do not reach
-            // all.
+            // If datagrams reach some members, try a connection only to the member that triggered discovery. Only that
+            // member can show that datagrams do not reach all members.
             let is_needed =
                 !self.nat.is_seen_at_own_address || self.nat.trigger == Some(row) && !self.is_behind_nat(cx.table, row);
             if by_stream && is_needed && cx.config.transport.stream.is_some() {

@@ -24,17 +24,19 @@ use crate::wire::relay::{Path, flag};
 /// The keepalive intervals for NAT mappings and for connections.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 const STREAM_KEEPALIVE: Duration = Duration::from_secs(20);
-/// Number of missed keepalives after which a relay is ranked last, and after which it is dropped.
+/// Number of missed keepalives after which a relay is ranked last. After `LOST_MISSES`, it is dropped.
 const SUSPECT_MISSES: u8 = 3;
 const LOST_MISSES: u8 = 7;
 /// How long a replaced relay is kept for members that have not learned of the change yet.
 const GRACE: Duration = Duration::from_secs(20);
-/// Number of discovery rounds before other members than the one that triggered it are probed, before connections are
-/// tried, and before a node that has never had a relay gives up.
+/// Number of discovery rounds that probe only the member that triggered discovery, unless this node already knows that
+/// it is behind NAT. Connections are tried after `DATAGRAM_ROUNDS`, and a node that has never had a relay gives up
+/// after `MAX_FIRST_ROUNDS`.
 const TRIGGER_ONLY_ROUNDS: u32 = 2;
 const DATAGRAM_ROUNDS: u32 = 3;
 const MAX_FIRST_ROUNDS: u32 = 9;
-/// Minimum interval between health checks of the relays, and between attempts to discover a first relay.
+/// Minimum interval between health checks of the relays. `DISCOVERY_PAUSE` is the minimum interval between attempts to
+/// discover a first relay.
 const CHECK_PAUSE: Duration = Duration::from_millis(500);
 const DISCOVERY_PAUSE: Duration = Duration::from_secs(3);
 /// Changes to the relays are batched for this long before they are published in the profile.
@@ -312,8 +314,8 @@ impl<P: Peer> Relay<P> {
         }
         let was_stream_only = core::mem::replace(&mut nat.is_stream_only, lane == Lane::Stream);
         if lane == Lane::Datagram && path.addr == cx.table.row(ME).addr && nat.moved_from.is_none() {
-            // Members behind the same NAT also observe the advertised address, so trust this only from the relevant
-            // members.
+            // Members behind the same NAT also observe the advertised address. Trust this observation only from a
+            // current or former relay, or from the member that triggered discovery.
             let is_former = nat.former.iter().any(|(id, _)| *id == member.id);
             let counts = nat.has(row) || nat.trigger == Some(row) || is_former;
             nat.relays.retain(|relay| relay.row != row && !was_stream_only);

@@ -10,7 +10,7 @@ pub(in crate::membership) struct Minority {
     pub(super) last_at: Option<Instant>,
     /// When a member last responded after a long outage, which may mean that a partition healed.
     pub(super) recovered_at: Instant,
-    /// The ping number of a recheck is this random number plus the member's row.
+    /// A random base for ping numbers. The ping number of a recheck is this base plus the member's row index.
     pub(super) first_number: Option<u32>,
     pub(super) majority_since: Option<Instant>,
     pub(in crate::membership) written_off: IdSet,

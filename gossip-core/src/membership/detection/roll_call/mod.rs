@@ -23,8 +23,8 @@ const STEPS_PER_INTERVAL: u32 = 8;
 const PROBES_PER_STEP: u32 = 4;
 /// A roll call ends early after this many acks, because those survivors cover the table with their own roll calls.
 const ENOUGH_ANSWERS: u8 = 16;
-/// After an unresponsive member recovers, the threshold for a long outage is this many suspicion timeouts, for this
-/// many probe intervals.
+/// For `INTERVALS_AFTER_RECOVERY` probe intervals after an unresponsive member recovers, a member counts towards a roll
+/// call only once it has been unresponsive for this many suspicion timeouts.
 const TIMEOUTS_AFTER_RECOVERY: u32 = 3;
 const INTERVALS_AFTER_RECOVERY: u32 = 64;
 

@@ -8,8 +8,8 @@ use gossip_collections::backoff;
 use crate::config::SuspicionConfig;
 use crate::time::Instant;
 
-/// A member's recent refutations. Each doubles its suspicion timeout, up to a factor of four, so that members that
-/// stall or lag are not declared down repeatedly.
+/// Counts a member's recent *refutations*: the times that it responded after appearing to fail. Each doubles its
+/// suspicion timeout, up to a factor of four, so that members that stall or lag are not declared down repeatedly.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::membership) struct Refutations {
     count: u8,

@@ -85,8 +85,8 @@ impl<P: Peer> Membership<P> {
         Ok(())
     }
 
-    /// Accepts a live member's report that a former member has left. No signature is required, because all members
-    /// may have discarded it.
+    /// Accepts a live member's report that a former member has left. The report need not be signed, because all members
+    /// may have discarded the signature of the original leave announcement.
     pub(in crate::membership) fn handle_former_update(
         &mut self,
         cx: &mut Cx<'_, P>,

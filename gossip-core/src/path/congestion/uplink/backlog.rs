@@ -14,11 +14,11 @@ const MAX_MICROS_PER_BYTE: u64 = 40;
 const INITIAL_WEIGHT: u64 = 100;
 /// Averaging window in bytes. Weighting by size keeps many small samples from outweighing a large one.
 const AVERAGING_BYTES: u64 = 64 << 10;
-/// Above this queueing delay, the node sends only failure detection traffic. `INITIAL_QUEUE_LIMIT` applies while the
-/// uplink's speed is unknown, and equals 32 kB on the slowest uplink.
+/// Above this queueing delay, the node sends only failure detection traffic. While the uplink's speed is unknown,
+/// `INITIAL_QUEUE_LIMIT` applies instead, which corresponds to 32 kB on the slowest uplink.
 const QUEUE_LIMIT: Duration = Duration::from_millis(300);
 const INITIAL_QUEUE_LIMIT: Duration = Duration::from_millis(1300);
-/// Both queue limits scale down with the suspicion timeout, until the timeout reaches this value.
+/// Both queue limits shrink with the suspicion timeout. A timeout below this value is treated as this value.
 const MIN_SUSPICION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The queue limit is extended by this multiple of the jitter. A shorter queue cannot be measured, so a fast uplink
 /// would be considered slow indefinitely.
@@ -332,8 +332,8 @@ impl Backlog {
         let bytes = bytes.clamp(1, MAX_QUEUE_BYTES);
         let (most, queued) = (MAX_MICROS_PER_BYTE * bytes, self.bytes(now));
         if late.saturating_add(self.jitter) < self.time_for(bytes) / MAX_SPEEDUP {
-            // Queueing cannot make an ack early, so this sample disproves the estimate. Give earlier samples less
-            // weight.
+            // The ack arrived much earlier than predicted. Queueing can only delay an ack, so the estimate is wrong.
+            // Give earlier samples less weight.
             let counted = self.carried.min(bytes * u64::from(MAX_SPEEDUP));
             (self.late, self.carried) = (self.late * counted / self.carried, counted);
         }

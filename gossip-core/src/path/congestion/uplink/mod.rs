@@ -34,7 +34,8 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(250);
 /// The suspicion timeout is extended to this multiple of the highest recent queueing delay, up to
 /// [`MAX_EXTENDED_TIMEOUT`].
 const DELAY_MULTIPLIER: u32 = 8;
-/// A member that keeps its queue short responds within this time, even on the slowest uplink.
+/// Upper bound on the extended suspicion timeout. A member that keeps its queue short responds within this time, even
+/// on the slowest uplink.
 const MAX_EXTENDED_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Time for which a delay counts as recent.
 const RECENT: Duration = Duration::from_secs(5);
