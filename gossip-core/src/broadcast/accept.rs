@@ -1,5 +1,5 @@
 //! Stores each new message once, forwards it, and delivers it to the application. This node's own messages take the
-//! same path, except for the delivery.
+//! same path, but are not delivered locally.
 //!
 //! See [`crate::broadcast`] for the terms, and [`crate::protocol::Cx`] for `cx`.
 
@@ -40,7 +40,7 @@ pub(crate) struct LastHop<'a, P> {
     pub(crate) from: &'a P,
     /// The link to that member, if it is a neighbour.
     pub(crate) slot: Option<LinkSlot>,
-    /// Whether it was pushed along a link. If not, it was requested, or sent straight to this node.
+    /// Whether the message was pushed along a link, as opposed to being requested or sent directly to this node.
     pub(crate) pushed: bool,
 }
 
@@ -92,11 +92,11 @@ impl<P: Peer> Broadcast<P> {
                 self.bulk.collect(cx, short_id, pushed_by, self.tree.branches(&self.links));
             }
             if is_settled {
-                // Most neighbours already have a message this old, unless a partition has just healed. Send only its
-                // id, and let them request it if necessary.
+                // Most neighbours already have a message this old, unless a partition has just healed. Send only the
+                // id, so that a neighbour can request the message if necessary.
                 self.offer(cx, index, holders);
-                // No neighbour has pushed the message since it was published. Links that were silent for that long may
-                // be dead.
+                // No neighbour pushed this message in the time since its publication, so links that have been silent
+                // for that long may be dead.
                 self.check_silent_links(cx, elapsed);
             } else {
                 self.push(cx, class, index, holders);
@@ -138,7 +138,8 @@ impl<P: Peer> Broadcast<P> {
             origin: origin_short_name,
             age,
             late: elapsed >= settled_after && self.was_member_at(cx.now.saturating_sub(elapsed)),
-            // Only the origin can confirm a loss sooner, since other members may be partitioned from it too.
+            // Only the origin can confirm a loss before this timeout, because other members may also be partitioned
+            // from the origin.
             give_up_after: if cx.config.broadcast.repair { retention.history } else { MISSING_MESSAGE_TIMEOUT },
         };
         let Accepted { inserted, given_up, gap } = self.log.accept(cx.now, &retention, &incoming, message)?;
@@ -158,9 +159,10 @@ impl<P: Peer> Broadcast<P> {
         self.log.history.get(index).is_some_and(Message::is_in_parts)
     }
 
-    /// Sends a message of this node straight to the root of the tree as well, as PIM-SM does (RFC 7761 §3.1). In a
-    /// large cluster that saves the hops up the tree, at the cost of two extra copies. The copy is not retransmitted,
-    /// because the tree delivers the message anyway.
+    /// Also sends a message that this node published directly to the root of the tree, as PIM-SM does (RFC 7761 §3.1).
+    ///
+    /// In a large cluster this saves the hops up the tree, at the cost of two extra copies. The direct copy is not
+    /// retransmitted, because the tree delivers the message anyway.
     fn send_to_root(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex) {
         let is_load_low = !self.tree.load.is_high() && !self.flights.is_busy(cx.now);
         // Large payloads and messages that are filtered by topic must follow the links of the tree.
@@ -212,8 +214,8 @@ impl<P: Peer> Broadcast<P> {
             return;
         };
 
-        // A message whose content is still being fetched is delivered later. One that this node published before a
-        // restart is only stored, for other members to pull.
+        // If the content is still being fetched, the message is delivered later. A message that this node published
+        // before a restart is not delivered, only stored for other members to pull.
         if id.origin == cx.me.id {
             let has_payload_to_fetch = |it: &&Message| it.is_in_parts() && it.topic().first() != Some(&0);
             self.manifests.extend(self.log.history.get(index).filter(has_payload_to_fetch).cloned());
@@ -230,7 +232,7 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn deliver_if_wanted(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex, kind: MessageKind) {
         match self.log.history.get(index).cloned() {
             Some(message) if !message.is_in_parts() => return self.deliver(cx, index, message),
-            // A large payload is delivered once its parts have been fetched. Later messages do not wait for that.
+            // A large payload is delivered once its parts have been fetched. It does not block later messages.
             Some(message) if self.topics.wants(&message) => self.manifests.push(message),
             Some(_) => (),
             // The sender omitted the content, believing that this node does not subscribe to the topic.
@@ -239,7 +241,8 @@ impl<P: Peer> Broadcast<P> {
             None => cx.stats.broadcast_withdrawn += u64::from(kind == MessageKind::Ordinary),
         }
         if self.manifests.len() >= cx.budget.rows / 2 {
-            // Process the manifests now, because one frame can contain more than the memory budget allows to queue.
+            // Process the manifests now, because queueing all the manifests of one frame could exceed the memory
+            // budget.
             self.follow_manifests(cx);
         }
         if let Some(short) = self.log.history.short(index) {

@@ -27,7 +27,7 @@ use crate::wire::broadcast::{Class, MAX_TOPIC};
 pub struct Broadcasts<'a> {
     history: &'a History,
     receipts: &'a Receipts,
-    /// The samples, the time, and the number of other live members.
+    /// The inputs of the coverage estimate: the samples, the current time and the number of other live members.
     samples: (&'a Samples, Instant, usize),
     topics: &'a Topics,
     flow: &'a Flow,
@@ -259,8 +259,8 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
 
     /// Skips downloading the large payloads of messages published before `time`. Call this before joining.
     ///
-    /// By default, a joining node fetches all payloads published within `broadcast.history`. It fetches them despite
-    /// this call if it knows only one other member, if any member departs, or if you call
+    /// By default, a joining node fetches all payloads published within `broadcast.history`. Even after this call, the
+    /// node fetches them if it knows only one other member, if any member departs, or if you call
     /// [`Self::fetch_skipped_payloads`].
     ///
     /// Message ages are accurate only to a few tenths of a second, so payloads from the last second before `time` are
@@ -286,7 +286,8 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         self.cx.table.set_zone_reader(reader);
     }
 
-    /// Reports the backlog in the driver's own subscriber queues, so that it applies backpressure to publishers.
+    /// Reports the backlog in the driver's own subscriber queues, so that the node can apply backpressure to
+    /// publishers.
     #[doc(hidden)]
     pub fn handle_arrears(&mut self, arrears: Arrears) {
         self.state.flow.readers.record_driver_backlog(self.cx.now, arrears);

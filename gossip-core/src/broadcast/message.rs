@@ -47,7 +47,7 @@ pub struct Message {
     pub hops: u32,
     /// Whether the payload is a manifest.
     in_parts: bool,
-    /// How many sequence numbers back the origin's previous ordered message is, or 0 if there is none. `None` for an
+    /// The distance in sequence numbers to the origin's previous ordered message, or 0 if there is none. `None` for an
     /// unordered message.
     previous: Option<u64>,
     topic_len: u8,
@@ -59,7 +59,7 @@ pub struct Message {
 /// A message's header and payload. The header contains the topic, the key and the short ids of its causal dependencies.
 #[derive(Clone, Debug)]
 enum Storage {
-    /// Both in one allocation, for a message that fits a datagram.
+    /// The header and payload share one allocation. Used for a message that fits into a datagram.
     Joined(Arc<[u8]>),
     /// The payload stays in the publisher's buffer or the reassembly buffer, which avoids a copy.
     Apart(Arc<(Box<[u8]>, Bytes)>),

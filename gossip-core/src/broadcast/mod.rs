@@ -217,7 +217,8 @@ pub(crate) struct Broadcast<P> {
     answers_queued_since: Instant,
     /// Limits the rate at which missed messages are requested.
     pull_rate_limit: Pacing,
-    /// The last non-neighbour that was notified that it has no link to this node, and when.
+    /// The last non-neighbour that this node told that there is no link between them, and the time of that
+    /// notification.
     last_rejected: Option<(Instant, MemberIndex)>,
     bulk: Bulk<P>,
     /// Received messages for the key-value store, which travel under a reserved topic.
@@ -422,7 +423,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
         match intent {
             Intent::Link(link) => _ = packet.section(tag::LINK, |w| link.write(w)),
             Intent::Advert(advert) => {
-                // The subscribed topics come first, because the receiver needs them when it handles the advert.
+                // Write the subscribed topics first, because the receiver needs them when it handles the advert.
                 self.write_wanted(to, packet);
                 _ = packet.section(tag::TREE_ADVERT, |w| advert.write(w));
                 self.write_capability(cx, to, packet);
@@ -441,7 +442,8 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::answer(token, count.into(), has, w));
             }
             Intent::PayloadQuery(ids) => {
-                // Send both forms of the query, because versions up to 0.1.2 answer the second only for neighbours.
+                // Send both forms of the query, because versions up to 0.1.2 respond to the second form only if it
+                // comes from a neighbour.
                 _ = packet.section(tag::BODY_WANT, |w| ids.iter().take(MAX_WANTED).try_for_each(|id| id.write(w)));
                 Status::Question.write(&ids, packet);
             }

@@ -25,7 +25,7 @@ const MAX_IMPLICIT_DEPENDENCIES: usize = 16;
 struct Buffered {
     message: Message,
     short: ShortId,
-    /// Messages that this one waits for.
+    /// The undelivered dependencies of this message.
     missing: SmallVec<[ShortId; 1]>,
     due: Instant,
 }
@@ -99,8 +99,10 @@ fn least_of_origin(id: MessageId) -> MessageId {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Whether to drop an out-of-order message because the buffer is full. If its origin retains it for this node,
-    /// fetching it again later is better than delivering it without its predecessors.
+    /// Whether to drop an out-of-order message because the buffer is full.
+    ///
+    /// If the origin is retaining the message for this node, it is better to fetch the message again later than to
+    /// deliver it without its predecessors.
     pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &StoredMessage) -> bool {
         let StoredMessage::Content(message, _) = held else { return false };
         // Reserve a quarter of the buffer for origins that do not retain their messages.
@@ -184,7 +186,8 @@ impl<P: Peer> Broadcast<P> {
         self.release_dependents(cx, short);
     }
 
-    /// Delivers the messages that waited only for this one, which was delivered or never will be.
+    /// Delivers the messages whose last unresolved dependency was this message, which has now been delivered or never
+    /// will be.
     pub(super) fn release_dependents(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
         if self.order.dependents.is_empty() {
             return;

@@ -1,5 +1,5 @@
-//! Publishes this node's own messages: validates each, gives it the next sequence number, and hands it to the code
-//! that also stores and forwards the messages of others.
+//! Publishes this node's own messages. Each is validated, assigned the next sequence number, and then stored and
+//! forwarded like a received message.
 //!
 //! A payload that does not fit into one datagram is sent *in parts*. The message then carries only a manifest, and the
 //! module `bulk` transfers the parts. An *ordered* message is delivered only after its sender's earlier ordered ones. A
@@ -40,8 +40,8 @@ pub(crate) fn max_len(mtu: usize) -> usize {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Validates and sends a message. Unlike the application's call, it allows the topics that are reserved for
-    /// internal protocols, and it works while the node leaves. The key-value store needs both.
+    /// Validates and publishes a message. Unlike the public API, this function accepts reserved topics and works while
+    /// the node is leaving, both of which the key-value store needs.
     pub(crate) fn publish(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -140,8 +140,8 @@ impl<P: Peer> Broadcast<P> {
         id
     }
 
-    /// Cancels `target`, a message of this node, by sending a cancellation that refers to it. Fails if the history no
-    /// longer has the content of `target`.
+    /// Cancels `target`, a message published by this node, by sending a cancellation that refers to it. Fails if the
+    /// history no longer has the content of `target`.
     pub(super) fn cancel(&mut self, cx: &mut Cx<'_, P>, target: MessageId) -> Result<MessageId, BroadcastError> {
         self.check_backpressure(cx, Class::Urgent, false)?;
         let canceled = self.log.history.find(target).and_then(|index| self.log.history.get(index));

@@ -166,8 +166,8 @@ impl<P: Peer> Outbox<P> {
         let Some(at) = receiver.find(sequence) else { return };
         let Some(message) = receiver.messages[at].as_ref().filter(|it| it.stage == Stage::Queued) else { return };
         let wire = Message { to: cx.hashes.short(receiver.to), port: message.port, sequence, payload: &message.data };
-        // After a generation change, the receiver would treat this as a new message. Skip it; the next timeout fails
-        // it.
+        // If this node's generation has changed, the receiver would treat this as a new message, so do not send it. The
+        // next timeout reports it as failed.
         if receiver.from == cx.me.generation && packet.section(tag::DIRECT, |w| wire.write(w)).is_ok() {
             let is_repeated = message.transmissions > 0;
             let counter = if is_repeated { &mut cx.stats.direct_repeated } else { &mut cx.stats.direct_sent };

@@ -42,7 +42,7 @@ pub(super) struct Pending {
     /// Time of the last transmission. `order` is its position among all transmissions to this receiver.
     pub(super) sent_at: Instant,
     pub(super) order: u64,
-    /// Total bytes delivered to the receiver at that time, for estimating the delivery rate.
+    /// Total bytes that had been delivered to the receiver at `sent_at`, for estimating the delivery rate.
     pub(super) delivered_before: usize,
     /// The receiver's reason for not acknowledging the last transmission, if it gave one.
     pub(super) rejection: Option<Undelivered>,
@@ -74,7 +74,7 @@ impl Pending {
         self.data.len() + OVERHEAD
     }
 
-    /// The bytes that count against the receiver's limit.
+    /// Returns the number of bytes that count against the limit on bytes in flight to the receiver.
     pub(super) fn bytes_in_flight(&self) -> usize {
         let is_out = matches!(self.stage, Stage::Queued | Stage::Sent(_) | Stage::Overtaken(_));
         if is_out && !self.is_exempt { self.packet_len() } else { 0 }

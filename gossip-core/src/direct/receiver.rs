@@ -55,7 +55,7 @@ pub(super) struct Receiver {
     pub(super) from: u64,
     /// Sequence number of the first entry in `messages`.
     pub(super) first: u64,
-    /// Messages in sequence order. One that completes before an older message leaves a `None`.
+    /// Messages in sequence order. A message that completes before an older one leaves a `None` in its place.
     pub(super) messages: VecDeque<Option<Pending>>,
     pub(super) used: Instant,
     /// No timer is due before this time.
@@ -107,7 +107,7 @@ impl Receiver {
         }
     }
 
-    /// Returns the member's row, or why no message can reach it any more.
+    /// Returns the member's row in the member table, or the reason why messages can no longer reach the member.
     pub(super) fn row<P: Peer>(&self, cx: &Cx<'_, P>) -> Result<MemberIndex, Undelivered> {
         let index = cx.table.find(self.to.id).ok_or(Undelivered::Down)?;
         let row = cx.table.row(index);

@@ -45,7 +45,8 @@ impl StallDetector {
         is_proven: bool,
     ) -> Instant {
         let bytes = bytes.min(config.transport.stream.unwrap_or(TransportConfig::FRAME));
-        // After twice the timeout, the receiver may have evicted this sender's state and would deliver a duplicate.
+        // Cap the wait at twice `direct.timeout`. After that, the receiver may have evicted this sender's state and
+        // would deliver a duplicate.
         let after = |wait: Duration| self.since + (self.ahead + wait).min(config.direct.timeout * 2);
         let deadline = after(link.send_timeout(bytes) * 2);
         if now < self.stalls_at {

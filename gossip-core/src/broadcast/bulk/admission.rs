@@ -23,7 +23,7 @@ pub(super) struct ManifestContext {
     pub(super) is_filtered: bool,
     /// Whether the message rate is high.
     pub(super) is_busy: bool,
-    /// When the message was sent.
+    /// When the message was published.
     pub(super) published_at: Instant,
     /// Whether the application must be notified of a gap if the download fails.
     pub(super) awaited: bool,
@@ -66,7 +66,7 @@ impl<P: Peer> Bulk<P> {
         let supplier = supplier.map(|(slot, ..)| slot);
         let upstream = upstream.filter(|_| is_pushed(&manifest) && !is_filtered && supplier.is_none());
         let upstream = upstream.map(|(_, row, path)| (row, path));
-        // Pushed parts are already in flight, so they bypass the backlog.
+        // A payload that a neighbour is pushing bypasses the backlog, because its parts are already in flight.
         let is_next = if stale { self.backlog.is_empty() } else { upstream.is_some() || !self.backlog.has_fresh() };
         let most = if stale { MAX_FETCHING } else { 2 * MAX_FETCHING };
         let has_turn = is_next && (supplier.is_some() || self.bodies.fetching() < most);

@@ -41,7 +41,7 @@ impl BodyStore {
         self.all.is_empty()
     }
 
-    /// Whether a payload of this length fits.
+    /// Whether the store has space for a payload of `len` bytes.
     pub(super) fn has_room(&self, len: usize, max: usize) -> bool {
         self.bytes.saturating_add(len) <= max && self.all.len() < MAX_BODIES
     }
@@ -119,7 +119,7 @@ impl BodyStore {
         }
     }
 
-    /// Records that a member still needs a payload. Returns whether this node has all of it.
+    /// Records that a member still needs a payload. Returns whether this node has the complete payload.
     pub(super) fn remind(&mut self, now: Instant, short: ShortId) -> bool {
         let Some(body) = self.all.get_mut(&short).filter(|body| body.is_complete()) else { return false };
         (body.is_confirmed, body.touched) = (false, now);
@@ -173,8 +173,8 @@ impl BodyStore {
         self.active.iter().filter_map(|short| Some((*short, self.get(*short)?)))
     }
 
-    /// Returns the oldest payload published by this node. These are evicted in order, because a member that requests
-    /// one may be missing all later ones too.
+    /// Returns the oldest payload published by this node. Local payloads are evicted in order of publication, because a
+    /// member that requests one may be missing all later ones too.
     pub(super) fn oldest_own(&self) -> Option<(ShortId, &Body)> {
         let (_, short) = *self.own.first()?;
         Some((short, self.get(short)?))

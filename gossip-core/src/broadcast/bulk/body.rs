@@ -20,7 +20,7 @@ pub(super) const BLOCK: u32 = 32;
 
 #[derive(Debug)]
 enum Content {
-    /// No buffer is allocated until the first part arrives.
+    /// No part has arrived yet, so no buffer has been allocated.
     Nothing,
     Some(Vec<u8>),
     Complete(Message),
@@ -69,7 +69,7 @@ pub(super) struct Body {
     pub(super) touched: Instant,
     /// When the manifest or the latest part arrived. Unlike `touched`, this is preserved in the backlog.
     pub(super) progress: Instant,
-    /// The eviction order of a complete payload.
+    /// The position of a complete payload in the eviction order.
     pub(super) rank: u64,
     /// Bit mask of the partners that have reported which parts they have.
     pub(super) answered: u32,

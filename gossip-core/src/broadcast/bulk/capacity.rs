@@ -1,9 +1,9 @@
 //! Eviction and backpressure for the store of large payloads.
 //!
-//! The origin retains a payload until all members have confirmed it, or else until neither it nor an earlier payload
-//! has been requested for ten seconds. It rejects new messages rather than evict one sooner. Other members only cache
-//! payloads. A receiver whose store is full keeps the manifest, reminds the origin that it still needs the payload, and
-//! downloads it later.
+//! The origin retains a payload until all members have confirmed it, or until ten seconds pass without a request for
+//! that payload or an earlier one. If the store fills up before then, the origin rejects new messages. Other members
+//! only cache payloads. A receiver whose store is full keeps the manifest, reminds the origin that it still needs the
+//! payload, and downloads it later.
 
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -84,8 +84,8 @@ impl<P: Peer> Bulk<P> {
         })
     }
 
-    /// Frees space for another member's payload. One is always admitted alongside this node's own payloads, because two
-    /// publishers with full stores would otherwise deadlock.
+    /// Frees space for another member's payload. If the store holds only this node's own payloads, the new one is
+    /// always admitted, because two publishers with full stores would otherwise deadlock.
     pub(super) fn reserve(&mut self, cx: &Cx<'_, P>, len: usize) -> bool {
         self.is_store_full = !self.evict(cx, len) && !self.bodies.has_only_own();
         !self.is_store_full
@@ -117,7 +117,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Puts a payload into the backlog. `stale` ones come after all others.
+    /// Adds a payload to the backlog. If `stale` is set, it is queued behind all fresh payloads.
     pub(super) fn defer(&mut self, cx: &mut Cx<'_, P>, deferred: Deferred, stale: bool) {
         let id = deferred.message.id;
         if !self.backlog.push(deferred, stale, cx.budget) {
@@ -191,8 +191,10 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Frees space for publishing by deferring downloads whose origin has departed and that nobody has offered for a
-    /// long time. They would otherwise cycle between the backlog and the store, keeping it full until they time out.
+    /// Frees space for publishing by deferring unavailable downloads: their origin has departed, and no member has
+    /// offered them for a long time.
+    ///
+    /// They would otherwise cycle between the backlog and the store, keeping the store full until they time out.
     fn defer_unavailable(&mut self, cx: &mut Cx<'_, P>, len: usize) {
         while !self.bodies.has_room(len, cx.config.broadcast.bulk_bytes) {
             let is_unavailable = |body: &Body| {

@@ -21,20 +21,21 @@ use crate::wire::streamed::Status;
 
 /// Maximum number of payloads with pending confirmations.
 const MAX_PENDING: usize = 1 << 16;
-/// How long to wait for a confirmation. A neighbour that has the manifest by then sends its own reminders to the
-/// origin.
+/// How long to wait for a confirmation. After this time, a neighbour that has the manifest but still needs the payload
+/// sends its own reminders to the origin.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before querying a neighbour for a missing confirmation, in multiples of [`base_timeout`].
 const QUERY_TIMEOUTS: u32 = 4;
-/// How long a neighbour must still confirm after its link leaves the tree. While changing parents, it could miss a
-/// manifest from both.
+/// How long a neighbour is still expected to confirm payloads after its link leaves the tree. While the neighbour is
+/// changing parents, it could miss a manifest from both the old and the new parent.
 const FORMER_BRANCH: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 struct PendingConfirmation {
-    /// The neighbour that pushed the manifest. The confirmation to it covers this node's entire subtree.
+    /// The neighbour that pushed the manifest. The confirmation sent to that neighbour covers this node's entire
+    /// subtree.
     upstream: Option<LinkSlot>,
-    /// Other neighbours awaiting a confirmation, which covers only this node.
+    /// Other neighbours that are waiting for a confirmation. The confirmations sent to them cover only this node.
     requesters: Slots,
     /// Neighbours that have not confirmed yet.
     unconfirmed: Slots,
@@ -45,7 +46,8 @@ struct PendingConfirmation {
 
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
-    /// Entries with a doubtful result are kept after it is sent, so that it can be retransmitted.
+    /// The confirmation state of each payload. An entry is kept after a doubtful result has been sent, so that the
+    /// result can be retransmitted.
     pending: BTreeMap<ShortId, PendingConfirmation>,
     /// Payloads whose state has changed.
     pub(super) changed: Vec<ShortId>,

@@ -37,7 +37,7 @@ struct Confirmer {
 
 #[derive(Debug, Default)]
 pub(super) struct Confirmers {
-    /// Oldest first.
+    /// The confirmers, oldest first.
     all: Vec<Confirmer>,
     /// The fingerprint of the member table when this node last published a payload.
     fingerprint: Option<u32>,
@@ -93,7 +93,8 @@ impl<P: Peer> Bulk<P> {
             && self.confirmers.all.iter().any(|confirmer| !confirmer.awaited.is_empty())
     }
 
-    /// Queues the queries that are due. They stop after [`IDLE`], by which time a member sends its own reminders.
+    /// Queues the queries that are due. A payload is no longer queried after [`IDLE`], because by then a member that
+    /// needs it sends its own reminders.
     pub(super) fn query_confirmers(&mut self, cx: &mut Cx<'_, P>) {
         self.confirmers.all.retain(|confirmer| cx.table.is_member(confirmer.row, confirmer.member));
         if !self.awaits_confirmers(cx) {

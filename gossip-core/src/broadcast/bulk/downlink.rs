@@ -12,7 +12,7 @@ const REORDERING_DECAY: u32 = 64;
 
 #[derive(Debug)]
 pub(super) struct Downlink {
-    /// Unlimited until a queue overflows. Until then, only the per-partner windows apply.
+    /// The shared window. It is unlimited until a queue overflows, so initially only the per-partner windows apply.
     limit: Limit,
     sensor: QueueSensor,
     /// The longest recent delay of a reordered part, relative to the part that overtook it.
@@ -31,7 +31,8 @@ impl Downlink {
 
     /// Records a received part. `delay` is its queueing delay in excess of the partner's target.
     pub(super) fn on_arrival(&mut self, delay: Duration, overtaken_by: Duration, in_flight: usize) {
-        // Queues preserve order, so any delay that reorders parts is jitter. It affects the requests too.
+        // Queues preserve order, so a delay that reorders parts must be jitter. Subtract it twice, because it also
+        // affects the requests.
         self.reordering = overtaken_by.max(self.reordering - self.reordering / REORDERING_DECAY);
         self.sensor.sample(delay.saturating_sub(self.reordering * 2));
         self.limit.on_arrival(PACKET, in_flight * PACKET, self.sensor.has_queue());

@@ -95,7 +95,7 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Decides which payloads to fetch from other zones. A zone's top-ranked members also add the origin or the gateway
-    /// as a partner, since those have the payload first.
+    /// as a partner, because those two are the first to have the payload.
     pub(super) fn choose_sources(&mut self, cx: &mut Cx<'_, P>) {
         let mut last_source = None;
         for at in 0..self.bodies.active_len() {
@@ -240,7 +240,7 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Fills a partner's congestion window with part requests. Unless `now` is set, small batches are held back, and
-    /// payloads that had nothing to request last time are skipped.
+    /// payloads for which the last call found no part to request are skipped.
     pub(super) fn request_parts(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, now: bool) {
         let shared_room = self.downlink.parts().saturating_sub(self.parts_in_flight());
         let Some(partner) = self.partners.get_mut(slot).filter(|partner| partner.is_source) else { return };
@@ -423,7 +423,7 @@ impl<P: Peer> Bulk<P> {
         if core::mem::take(&mut partner.to_want) {
             let is_wanted = |body: &Body| body.is_asked_for(cx.now) && (body.crosses_zones || !partner.is_remote);
             let incomplete = || self.bodies.active().filter(|(_, body)| is_wanted(body));
-            // Start at a random payload, because the partner responds to only a limited number.
+            // Start at a random payload, because the partner reports on only a limited number of payloads per query.
             let count = incomplete().count();
             let first = cx.rng.below(count);
             let circle = || incomplete().skip(first).chain(incomplete().take(first));

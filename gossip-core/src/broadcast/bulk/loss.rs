@@ -31,7 +31,7 @@ impl Jitter {
         if arrivals >= LONGEST_GAP {
             return;
         }
-        // Negative if the later one was sent first.
+        // The interval is negative if the part that arrived later was sent first.
         let departures = i64::from(stamp.wrapping_sub(earlier) as i16) * STAMP_MICROS;
         let difference = Duration::from_micros((arrivals.as_micros() as i64 - departures).unsigned_abs());
         self.0 = Some(self.0.map_or(difference, |jitter| (jitter * 15 + difference) / 16));
@@ -69,8 +69,8 @@ impl PushBackoff {
         }
     }
 
-    /// Returns the timeout for a part that would arrive within `reorder_window` on a fast path. It exceeds `timeout`
-    /// only after several spurious requests.
+    /// Returns the timeout for a pushed part, which would arrive within `reorder_window` on a fast path. The result
+    /// exceeds `timeout` only after several spurious requests.
     pub(super) fn wait(&self, reorder_window: Duration, timeout: Duration) -> Duration {
         (reorder_window * (1 << self.backoff_exponent))
             .min(timeout.max(reorder_window) * (1 << (self.backoff_exponent / 2)))
@@ -139,7 +139,7 @@ impl<P: Peer> Bulk<P> {
         slots.iter().for_each(|slot| self.request_parts(cx, *slot, true));
     }
 
-    /// Releases a partner's oldest request for retry if it has timed out, and returns whether it had.
+    /// Releases a partner's oldest request for retry if it has timed out. Returns whether a request was released.
     fn release_lost(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot) -> bool {
         let due = self.partners.get(slot).and_then(|partner| self.next_loss(cx, partner));
         if due.is_none_or(|due| due > cx.now) {

@@ -232,8 +232,8 @@ impl<P: Peer> Bulk<P> {
         self.bodies.get(short).is_some() || self.backlog.contains(short)
     }
 
-    /// Stores and offers a payload published by this node. Its short id must be unused. Call [`Self::reserve_own`]
-    /// first.
+    /// Stores a payload published by this node, and offers it to partners. The payload's short id must be unused. Call
+    /// [`Self::reserve_own`] first.
     pub(super) fn publish(
         &mut self,
         cx: &mut Cx<'_, P>,

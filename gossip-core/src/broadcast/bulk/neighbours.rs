@@ -31,7 +31,7 @@ pub(super) struct Neighbour<P> {
     /// The stream requests sent to the neighbour. `supply` holds those received from it.
     pub(super) orders: Orders,
     pub(super) supply: Supply,
-    /// The last time that a manifest was handled while this link was part of the tree.
+    /// The last time that this link was part of the tree when a manifest was handled.
     pub(super) was_branch: Option<Instant>,
     statuses: [Vec<ShortId>; STATUS_KINDS.len()],
     /// Whether a packet is queued, by lane.

@@ -36,9 +36,9 @@ pub(super) struct PartRequest {
     pub(super) body: ShortId,
     pub(super) part: u32,
     pub(super) at: Instant,
-    /// How long to wait for it.
+    /// How long to wait for the part.
     pub(super) wait: Duration,
-    /// When a part that was requested later arrived first.
+    /// When this part was overtaken, that is, when a part that was requested after it arrived.
     pub(super) overtaken: Option<Instant>,
     /// Whether the payload is pushed.
     pub(super) pushed: bool,
@@ -62,7 +62,8 @@ pub(super) struct Partner<P> {
     pub(super) window: FetchWindow,
     /// The RTT from requesting a part to receiving it.
     pub(super) rtt: RoundTrip,
-    /// The backoff exponent of the part timeout. It last increased at `backed_off_at`, and was reset at `last_part_at`.
+    /// The backoff exponent of the part timeout. `backed_off_at` is when the exponent last increased, and
+    /// `last_part_at` is when it was last reset.
     pub(super) backoff_exponent: u8,
     pub(super) backed_off_at: Instant,
     pub(super) last_part_at: Instant,
@@ -230,7 +231,8 @@ impl<P: Peer> Partner<P> {
     pub(super) fn offer(&mut self, body: ShortId, block: core::ops::Range<u32>) {
         self.offered += block.end - block.start;
         if let Some((_, last)) = self.blocks.back_mut().filter(|(of, last)| *of == body && last.end == block.start) {
-            // The longer block also repeats an offer that may have been lost.
+            // Extend the previous block. Sending the extended block also repeats the previous offer, in case that was
+            // lost.
             last.end = block.end;
             self.unsent_offers = self.unsent_offers.max(1);
             return;
@@ -255,7 +257,7 @@ impl<P: Peer> Partners<P> {
     }
 
     pub(super) fn keep_to(&mut self, budget: &Budget) {
-        // A partner uses as much memory as several of the table rows that the budget counts.
+        // The memory budget is expressed in table rows, and a partner uses as much memory as several rows.
         self.max = MAX_PARTNERS.min(budget.rows / 4);
     }
 

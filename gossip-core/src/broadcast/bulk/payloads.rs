@@ -28,8 +28,8 @@ impl<P: Peer> Broadcast<P> {
         self.report_complete(cx);
     }
 
-    /// Advertises to a neighbour whether this node confirms and streams payloads. While no payloads are stored, this is
-    /// sent only on new links.
+    /// Advertises to a neighbour whether this node confirms and streams payloads. While no payloads are stored, the
+    /// capability is advertised only on new links.
     pub(in crate::broadcast) fn write_capability(&mut self, cx: &Cx<'_, P>, to: &Target<P>, packet: &mut Writer<'_>) {
         let link = to.row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get_mut(slot));
         if let Some(link) = link.filter(|link| link.capability_adverts > 0 || self.bulk.bytes() > 0) {
@@ -135,7 +135,8 @@ impl<P: Peer> Broadcast<P> {
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
             let index = self.log.history.find(message.id);
             let published_at = index.and_then(|index| self.log.history.published_at(index)).unwrap_or(cx.now);
-            // Skip key-value writes from before the join, because the store's own anti-entropy transfers them.
+            // Skip key-value writes that were published before this node joined, because the store's own anti-entropy
+            // transfers them.
             if message.topic() == crate::reserved::topic::KV && !self.was_member_at(published_at) {
                 continue;
             }

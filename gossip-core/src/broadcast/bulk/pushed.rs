@@ -45,9 +45,9 @@ pub(super) fn is_pushed(manifest: &Manifest) -> bool {
 
 /// Returns how long to wait for the next pushed part before falling back to other members.
 ///
-/// This is four response timeouts, each extended because the neighbour sends about four copies of every part over an
-/// uplink that may be as slow as this node's. The result is capped, because a node overestimates RTTs for a while after
-/// it has lagged.
+/// The delay is four response timeouts. Each timeout is extended, because the neighbour sends about four copies of
+/// every part over an uplink that may be as slow as this node's. The result is capped, because a node overestimates
+/// RTTs for a while after it has lagged.
 pub(super) fn push_fallback_delay<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let copies = cx.uplink.backlog.time_for(4 * cx.config.transport.datagram_mtu as u64);
     ((cx.table.typical_response_timeout() + copies) * 4).min(MAX_PROPAGATION_TIME)

@@ -1,7 +1,8 @@
 //! Lazy downloading of large payloads that were published before this node started.
 //!
-//! They are fetched only if the application requests them, or if a member that may hold them departs. In that case an
-//! offline member may still need a copy, and a newly joined node does not know about offline members.
+//! These payloads are fetched only if the application requests them, or if a member that may hold them departs. A
+//! departure triggers the download because an offline member may still need a copy, and a newly joined node does not
+//! know about offline members.
 
 use core::time::Duration;
 
@@ -33,7 +34,7 @@ impl Skipped {
         self.before.is_some_and(|before| published_at + AGE_TOLERANCE < before) && table.live().len() > MIN_HOLDERS
     }
 
-    /// Whether a member has departed, so that this node must download the payloads to replace its copies.
+    /// Whether the skipped payloads must now be downloaded, to replace the copies held by a member that has departed.
     #[inline]
     pub(super) fn is_due<P: Peer>(&self, table: &Table<P>) -> bool {
         self.before.is_some() && table.has_seen_departure

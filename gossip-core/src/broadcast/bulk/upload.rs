@@ -105,7 +105,8 @@ impl<P: Peer> Bulk<P> {
             // parts will discover it by polling.
             self.partners.iter_mut().for_each(|(_, partner)| partner.withdraw_offers(get.body));
             if body.is_offered_across_zones() {
-                // The local and remote zones do not exchange their parts, so each needs the rest from this node.
+                // The local and remote zones do not exchange parts with each other, so each needs its remaining parts
+                // from this node.
                 self.queue_announcement(get.body, ALL_PARTS);
             }
         }

@@ -9,7 +9,8 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-/// Duration of each stage while no parts arrive, in response timeouts of the origin. Otherwise `SLOW_TIMEOUTS` applies.
+/// Duration of each stage while no parts are arriving, as a multiple of the origin's response timeout. `SLOW_TIMEOUTS`
+/// applies while parts are arriving.
 const SILENT_TIMEOUTS: u32 = 6;
 const SLOW_TIMEOUTS: u32 = 24;
 
@@ -31,8 +32,8 @@ impl<M: Copy> Zone<M> {
         Self { revision: None, members: Vec::new(), gateway: None, rank: 0 }
     }
 
-    /// Ranks this node within its zone. The highest short name ranks first, because the lowest is already the tree's
-    /// root.
+    /// Ranks this node within its zone. The highest short name ranks first, because the member with the lowest is
+    /// already the root of the tree.
     pub(super) fn new(revision: u64, own_name: u32, members: Vec<M>, name: impl Fn(M) -> u32) -> Self {
         let before = || members.iter().copied().filter(|member| name(*member) > own_name);
         let gateway = before().max_by_key(|member| name(*member));

@@ -9,7 +9,9 @@ use crate::identity::NodeId;
 use crate::time::Instant;
 use crate::wire::flow::Report;
 
-/// The publisher stops waiting for a member after this long without progress, and at least `MIN_QUERIES` queries.
+/// The publisher stops waiting for a member that has made no progress for this long, provided that it has sent at least
+/// `MIN_QUERIES` queries.
+///
 /// Counting queries ensures that a local pause is not blamed on other members.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_QUERIES: u32 = 8;
@@ -71,14 +73,15 @@ pub(super) struct Follower {
     pub(super) dropped: Option<u64>,
     /// Incremented for each repair, so that stale reports cannot request the same messages again.
     pub(super) token: u64,
-    /// Whether the member has requested messages since it last reached a mark.
+    /// Whether the member has requested missing messages since it last caught up with a mark (flow control checkpoint).
     pub(super) is_in_repair: bool,
     pub(super) ask_at: Instant,
     /// Whether an intent for the member is queued.
     pub(super) is_queued: bool,
     queries_since_mark: u32,
     stall: Option<Stall>,
-    /// If the member has been left behind, the earliest time at which a report readmits it to flow control.
+    /// If the publisher has stopped waiting for the member, the earliest time at which a progress report readmits the
+    /// member to flow control.
     readmit_at: Option<Instant>,
     /// The messages up to this number are accounted for in `missed`.
     counted: u64,
@@ -104,7 +107,8 @@ impl Follower {
         self.readmit_at.is_none()
     }
 
-    /// Whether the member needs to be queried. A member that was left behind is queried only once per mark.
+    /// Whether the member needs to be queried. If the publisher has stopped waiting for the member, it is queried only
+    /// once per mark.
     pub(super) fn needs_query(&self, window: &Window) -> bool {
         if self.is_awaited() {
             self.read < window.mark || self.is_overloaded && !window.is_empty()
@@ -138,7 +142,8 @@ impl Follower {
             return;
         }
         let received = report.received.clamp(window.released, window.last());
-        // A member that has every message is waiting only for its readers, and applies its own timeout to them.
+        // A member that has received every message is not stalled: it is only waiting for its local readers, and
+        // enforces its own timeout on them.
         if received > self.received || received >= window.mark {
             self.reset_stall_timer();
         } else if let Some(stall) = &mut self.stall {

@@ -44,8 +44,8 @@ const MAX_QUERIES: usize = 16;
 /// Minimum interval between queries to a follower. It grows with the number of followers.
 const MIN_ASK_INTERVAL: Duration = Duration::from_millis(20);
 const ASK_INTERVAL_PER_FOLLOWER: Duration = Duration::from_millis(1);
-/// The bandwidth budgeted for each progress query. If `max_bytes_per_second` is set, repeated queries are spaced so
-/// that the limit would allow this many bytes to be sent between any two of them.
+/// The bandwidth budgeted for each progress query, in bytes. If `max_bytes_per_second` is set, repeated queries are
+/// spaced by the time that this many bytes take at that rate.
 const BYTES_PER_QUERY: u64 = 512;
 
 impl<P: Peer> Broadcast<P> {
@@ -117,7 +117,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Advances the window to the slowest follower that has not been left behind, and sends the queries that are due.
+    /// Advances the window to the slowest follower that the publisher is still waiting for, and sends the queries that
+    /// are due.
     fn review_followers(&mut self, cx: &mut Cx<'_, P>) {
         let Flow { window, followers, .. } = &mut self.flow;
         followers.retain(|id, follower| {

@@ -1,5 +1,7 @@
 //! The publisher's side of flow control: handles a member's progress report, resends the requested messages, and
-//! queries again. The query follows the last message, so the repair is paced by the network path.
+//! queries the member again.
+//!
+//! The query is sent after the last message, so the network path paces the repair.
 
 use core::time::Duration;
 

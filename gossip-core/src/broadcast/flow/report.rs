@@ -68,8 +68,8 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Records a progress query. Returns the sequence number up to which all retained messages have arrived, and the one up
-/// to which missing messages are overdue.
+/// Records a progress query, and returns two sequence numbers. All messages that the origin retains have arrived up to
+/// the first number. Missing messages are overdue up to the second.
 fn record_query<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Question) -> (u64, u64) {
     if question.confirmed < question.released {
         origin.expect_from(cx.now, question.confirmed + 1);

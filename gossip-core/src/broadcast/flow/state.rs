@@ -45,7 +45,7 @@ impl Flow {
         self.window.after(0).fills(config, percent).then_some(RETRY_AFTER)
     }
 
-    /// Whether a message of this node is still in the window.
+    /// Whether a message published by this node is still in the window.
     pub(in crate::broadcast) fn holds(&self, id: MessageId) -> bool {
         id.sequence > self.window.released
     }
@@ -63,7 +63,7 @@ impl Flow {
 #[derive(Debug)]
 pub(super) struct Repair {
     pub(super) member: NodeId,
-    /// The number up to which the member had all messages.
+    /// The sequence number up to which the member had received all messages.
     pub(super) received: u64,
     pub(super) unsent: VecDeque<u64>,
     pub(super) packets: usize,

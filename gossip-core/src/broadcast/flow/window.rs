@@ -10,8 +10,8 @@ use crate::window::MAX_SEQUENCE_GAP;
 /// receiver tracks.
 pub(super) const MAX_MESSAGES: u64 = MAX_SEQUENCE_GAP / 4 * 3;
 
-/// Window size in seconds of `max_bytes_per_second`. There must be time to send several copies before the messages
-/// expire from the history.
+/// Maximum window size, as the number of seconds needed to send the window at `max_bytes_per_second`. This must leave
+/// time to send several copies before the messages expire from the history.
 const MAX_SECONDS: u64 = 16;
 
 /// Returns the window size in bytes.
@@ -40,7 +40,7 @@ impl Amount {
 #[derive(Debug)]
 struct Sent {
     at: Instant,
-    /// The size of all earlier messages.
+    /// The total size of all earlier messages.
     offset: u64,
 }
 

@@ -4,8 +4,8 @@
 //! Its messages are excluded from fingerprints, so a member cannot detect that it has missed one. Members that hold
 //! such messages therefore announce them proactively, in a separate digest.
 //!
-//! The record of a former generation is *closed* when its messages have left the history. Its messages count as known
-//! from then on, so that none is delivered twice.
+//! The record of a former generation is *closed* when its messages have left the history. From then on, all messages of
+//! that generation are treated as already received, so that none is delivered twice.
 
 use core::time::Duration;
 
@@ -28,8 +28,8 @@ const MAX_FORMER_PER_ORIGIN: usize = 8;
 impl Log {
     /// Returns or creates the record for a generation other than the origin's latest known one.
     ///
-    /// A newer generation becomes the latest. For an older one, returns `None` if it is closed or the record limit is
-    /// reached.
+    /// A newer generation becomes the latest. For an older generation, returns `None` if that generation is closed or
+    /// the record limit is reached.
     pub(super) fn other_generation(
         &mut self,
         now: Instant,
@@ -66,7 +66,8 @@ impl Log {
         Some(latest)
     }
 
-    /// Whether a message has a key, and a later generation of its origin has sent one with the same topic and key.
+    /// Whether a message has a replacement key, and a later generation of its origin has published a message with the
+    /// same topic and key.
     pub(super) fn is_replaced_by_later_generation(&self, held: &StoredMessage) -> bool {
         let StoredMessage::Content(message, _) = held else { return false };
         let Some(key) = message.key() else { return false };

@@ -66,8 +66,10 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Detects losses at the start or end of an origin's sequence, which only the heads reveal. This relies on
-    /// membership probes to wake the node.
+    /// Detects losses at the start or end of an origin's sequence, which only the heads (its first and last sequence
+    /// numbers) reveal.
+    ///
+    /// There is no timer for this check, because membership probes wake the node.
     fn review_heads(&mut self, cx: &Cx<'_, P>) {
         let log = &mut self.log;
         log.review_at = cx.now + CHECK_INTERVAL;

@@ -84,8 +84,8 @@ pub(crate) struct History {
     aged: HistoryIndex,
     by_id: HashTable<HistoryIndex>,
     by_short: HashTable<HistoryIndex>,
-    /// XOR of the short ids of messages that are old enough to have reached every member, but too recent for any to
-    /// have expired them.
+    /// XOR of the short ids of the messages that are old enough to have reached every member, but too recent to have
+    /// expired from any member's history.
     fingerprint: u32,
     /// Messages in the fingerprint, ordered by publication time.
     leaving: Schedule,
@@ -349,7 +349,7 @@ impl History {
         Some(kept.to_wire(now, kept.origin, omit))
     }
 
-    /// Returns the fingerprint without the messages that were sent more than `kept` ago.
+    /// Returns the fingerprint, after removing from it the messages that were published more than `kept` ago.
     pub(crate) fn fingerprint(&mut self, now: Instant, kept: Duration) -> u32 {
         while let Some(index) = self.leaving.pop(now.saturating_sub(kept)) {
             self.remove_from_fingerprint(index);

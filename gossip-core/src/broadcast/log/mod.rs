@@ -107,7 +107,8 @@ impl Retention {
         if history.len() > self.max_messages { 0 } else { self.history_bytes }
     }
 
-    /// Age at which a message leaves the fingerprint. Other members may have dropped the oldest fifth already.
+    /// Age at which a message leaves the fingerprint. The last fifth of the retention period is excluded, because other
+    /// members may already have dropped messages that old.
     fn compared_until(&self) -> Duration {
         self.history * 4 / 5
     }
@@ -314,8 +315,8 @@ impl Log {
             // Always admit members, or their messages would not be forwarded. The member table bounds their number.
             let is_crowded = known && self.origins.len() >= 2 * retention.max_origins;
             if !known {
-                // Non-members always search from the same position, so that a flood of them cannot evict every other
-                // origin.
+                // For a non-member, the search for an origin to evict always starts at the same position, so that a
+                // flood of non-members cannot evict all the other origins.
                 self.checked = self.announced;
             }
             let made_room =

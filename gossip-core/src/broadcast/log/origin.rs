@@ -66,8 +66,8 @@ pub(crate) struct Origin {
     pub(crate) held: usize,
     /// The first sequence number seen, or 0 if there is none. Earlier messages do not count as missed.
     pub(crate) from: u64,
-    /// The last sequence number in the digest that introduced this origin. Messages up to it are catch-up rather than
-    /// live traffic.
+    /// The last sequence number in the digest from which this node first learned of the origin. Messages up to this
+    /// number are catch-up traffic rather than live traffic.
     pub(crate) history: u64,
     /// Sequence number of the last ordered message delivered.
     pub(crate) last_ordered: u64,
@@ -263,8 +263,8 @@ impl Origin {
         self.declare_lost(last)
     }
 
-    /// Records an arrival. Returns whether the lowest message so far was `late`, in which case this node may have
-    /// missed earlier ones while it was a member.
+    /// Records an arrival. Returns whether the lowest-numbered message so far arrived `late`, in which case this node
+    /// may have missed earlier messages while it was a member.
     pub(crate) fn record_arrival(&mut self, now: Instant, sequence: u64, late: bool) -> bool {
         if sequence < self.lowest {
             (self.lowest, self.late_start) = (sequence, (late && sequence > 1).then_some(now));
@@ -282,8 +282,8 @@ impl Origin {
 
     /// Declares messages lost if the origin has evicted them and no member has offered any for `timeout`.
     ///
-    /// `overflows` indicates that the history is full. If the lowest message also arrived late, its predecessors were
-    /// probably evicted before this node could see them.
+    /// `overflows` indicates that the history is full. If the lowest-numbered message also arrived late, its
+    /// predecessors were probably evicted before this node could see them.
     pub(crate) fn declare_evicted_lost(
         &mut self,
         now: Instant,
@@ -306,7 +306,8 @@ impl Origin {
         self.has_loss() || self.late_start.is_some() || self.missing(self.from, self.top).next().is_some()
     }
 
-    /// Whether a hole is older than `before` and the origin is not known to have evicted its messages.
+    /// Whether the origin's digest is needed: a hole was detected by `before`, and the origin is not known to have
+    /// evicted the missing messages.
     pub(crate) fn needs_digest(&self, before: Instant) -> bool {
         self.dropped.is_none() && self.hole.is_some_and(|(since, _)| since <= before)
     }

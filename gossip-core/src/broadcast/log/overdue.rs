@@ -2,7 +2,7 @@
 //! than `broadcast.announce_after`, and during a burst no member retains them that long. This module therefore measures
 //! age in messages instead of time.
 //!
-//! Only senders without flow control need this, such as those up to version 0.1.3.
+//! This is needed only for publishers without flow control, such as versions up to 0.1.3.
 
 use gossip_collections::SmallVec;
 

@@ -24,8 +24,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Sends a member the recent messages that it did not list. If it listed any that this node is missing, also sends
-    /// this node's list, unless this node initiated the exchange.
+    /// Sends a member the recent messages that are not in its list. If the member started the exchange and listed
+    /// messages that are missing here, this node also sends its own list.
     pub(super) fn push_unlisted(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -34,7 +34,7 @@ impl<P: Peer> Broadcast<P> {
         ids: List<'_, ShortId>,
     ) {
         let known: SmallVec<[ShortId; 16]> = ids.iter().take(MAX_PULLED).collect();
-        // A member may have older messages without listing them.
+        // Compare only the newest messages, because the member may have older ones that it did not list.
         let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).take(MAX_PULLED);
         let lacking = recent.filter(|(_, flight)| !known.contains(&flight.short)).map(|(index, _)| index);
         let indices: SmallVec<[HistoryIndex; 4]> = lacking.collect();

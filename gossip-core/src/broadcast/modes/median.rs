@@ -25,7 +25,8 @@ const RUMOUR_LEN: usize = 6;
 /// Maximum number of rumours in a packet, which limits the space reserved for their counters.
 const MAX_BATCH: usize = 16;
 
-/// A rumour in state B or C of the paper. In state A a member does not know it, in D it no longer spreads it.
+/// A rumour in state B or C of the paper. In state A a member has not heard the rumour, and in state D it has stopped
+/// spreading it.
 #[derive(Debug)]
 pub(super) struct Median {
     phase: Phase,
@@ -101,7 +102,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles the counters of a member's rumours. An empty list is a call, which this node answers with its rumours.
+    /// Handles the counters of a member's rumours. An empty list starts an exchange (a *call*), and this node responds
+    /// with its own rumours.
     pub(super) fn compare_counters(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, rumours: List<'_, Rumour>) {
         let mut call = true;
         for rumour in rumours.iter() {

@@ -11,7 +11,8 @@ use crate::protocol::{Cx, Protocol as _};
 use crate::wire::List;
 use crate::wire::broadcast::ShortId;
 
-/// Returns how often a member sends a message: as configured, or `4 * ceil(log10(n + 1))` times like memberlist.
+/// Returns how many times a member sends each message: the configured number, or `4 * ceil(log10(n + 1))` as in
+/// memberlist.
 pub(super) fn transmits(config: &BroadcastConfig, members: usize) -> u16 {
     match config.transmits {
         0 => members.checked_ilog10().map_or(4, |log| 4 * (log as u16 + 1)),
@@ -60,7 +61,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Chooses the receivers of this round: none while messages of an earlier round are still queued.
+    /// Chooses this round's receivers. Returns none while messages from an earlier round are still queued.
     fn receivers(&self, cx: &mut Cx<'_, P>) -> gossip_collections::SmallVec<[MemberIndex; 16]> {
         if self.gossip.hot.is_empty() || self.has_intents() {
             return gossip_collections::SmallVec::new();

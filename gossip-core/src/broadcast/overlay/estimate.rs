@@ -46,8 +46,8 @@ impl PathEstimate {
         self.path.smoothed().is_some_and(|smoothed| smoothed > self.shortest * 2 + GRANULARITY)
     }
 
-    /// Adds an RTT sample from a message. It affects the timeout but never raises the minimum RTT, because it includes
-    /// transmission and queueing delays that the small probes used to compare links do not.
+    /// Adds an RTT sample from a message. The sample affects the timeout but never raises the minimum RTT. Unlike the
+    /// small probes used to compare links, a message incurs transmission and queueing delays.
     pub(crate) fn sample_queue(&mut self, rtt: Duration) {
         self.path.sample(rtt);
         self.shortest = self.shortest.min(rtt);

@@ -24,7 +24,8 @@ const MIN_MEASURED: usize = 8;
 /// How long a node may have no route to the root before it requests an extra link, in timeouts of its slowest link. All
 /// its current neighbours may have lost their routes too.
 pub(crate) const NO_ROUTE_TIMEOUTS: u32 = 2;
-/// For this long after losing a link, two members are asked per missing link, since they may have failed too.
+/// For this long after losing a link, the node asks two members for each missing link, because those members may have
+/// failed too.
 const FAST_REPAIR_TIME: Duration = Duration::from_secs(2);
 /// How long a node that is attached to the tree searches for more links at the full rate.
 const FAST_SEEK_TIME: Duration = Duration::from_secs(20);
@@ -65,9 +66,10 @@ impl<P: Peer> Broadcast<P> {
         self.overlay.next_maintenance = self.overlay.early_maintenance + slack;
     }
 
-    /// Returns whether the search for more links has been failing for long enough to slow it down, provided that this
-    /// node does not depend on them. The remaining members may never respond, for example if their member tables are
-    /// full.
+    /// Returns whether to slow down the search for more links: the search has been failing for a while, and this node
+    /// already has a neighbour and has not lost its route.
+    ///
+    /// The remaining members may never respond, for example if their member tables are full.
     fn is_search_stalled(&mut self, now: Instant, is_seeking: bool) -> bool {
         let can_wait = is_seeking && self.links.len() > 0 && self.tree.lost_since().is_none();
         let since = self.overlay.seeking_since.unwrap_or(now).max(self.overlay.lost_link.unwrap_or(Instant::ZERO));

@@ -69,7 +69,7 @@ fn request_timeout<P: Peer>(table: &Table<P>, row: MemberIndex) -> Duration {
 /// Candidate neighbours and outstanding requests.
 #[derive(Debug)]
 pub(crate) struct Overlay {
-    /// Nearest first.
+    /// The candidate neighbours, nearest first.
     pub(crate) candidates: SmallVec<[Candidate; 0]>,
     pub(crate) requests: SmallVec<[LinkRequest; 0]>,
     /// Number of members measured so far.
@@ -155,8 +155,8 @@ impl<P: Peer> Broadcast<P> {
         self.link_intents.push(cx.stats, to, Intent::Link(LinkSection { kind, token }));
     }
 
-    /// Clears the link control queue if the transport is not draining it. Its responses would arrive too late and
-    /// trigger more requests, starving all other traffic.
+    /// Clears the link control queue if the transport is not draining it. The queued responses would arrive too late
+    /// and trigger more requests, starving all other traffic.
     fn drop_stale_link_intents(&mut self, cx: &mut Cx<'_, P>) {
         let waiting = self.link_intents.waiting();
         if waiting >= LONG_QUEUE && cx.now > self.overlay.queued_since + cx.config.membership.probe_timeout {
@@ -266,7 +266,8 @@ impl<P: Peer> Broadcast<P> {
     fn accept(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, to: Target<P>, token: u16, room: usize) {
         let Some(row) = to.row else { return };
         if let Some(link) = self.links.find(row).and_then(|slot| self.links.get_mut(slot)) {
-            // The neighbour may have dropped its end of the link in the meantime.
+            // Advertise the capabilities again, because the neighbour may have dropped its end of the link in the
+            // meantime.
             (link.is_wanted_by_peer, link.capability_adverts) = (true, CAPABILITY_ADVERTS);
             self.send_link_control(cx, to, LinkKind::Accept, token);
             return;
@@ -362,7 +363,8 @@ impl<P: Peer> Broadcast<P> {
         let slot = self.links.insert(Link { local_reason, is_wanted_by_peer: local_reason.is_none(), ..link })?;
         self.tree.dirty = true;
         self.announce_recent(cx, slot);
-        // A returning member should not have to wait until it is randomly selected for this digest.
+        // Send the digest of former generations now, so that a returning member need not wait until it is randomly
+        // selected.
         self.announce_former_generations(cx, row);
         Some(slot)
     }

@@ -15,7 +15,7 @@ const SUSTAINED: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RateLimit {
     next: Instant,
-    /// Each message costs [`SUSTAINED`], so the debt counts the recent messages.
+    /// Tracks the number of recent messages: each one adds [`SUSTAINED`] to the throttle's debt.
     recent: Throttle,
 }
 

@@ -183,7 +183,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Under overload, skips messages that are already queued for another member, which will offer them to the rest.
+    /// Under overload, skips the requested messages that are already queued for another member. That member will offer
+    /// them to the others.
     fn skip_already_queued(&mut self, now: Instant, requested: &mut SmallVec<[HistoryIndex; 4]>) {
         let queue = self.intents.queue_of(Lane::Datagram, &Intent::Messages(SmallVec::new()));
         let answers =
@@ -197,7 +198,9 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Removes re-requested messages from the responses queued for a member, and truncates the remainder to one full
-    /// response. The member would obtain the rest elsewhere before they could be sent.
+    /// response.
+    ///
+    /// The member would obtain the truncated messages elsewhere before this node could send them.
     fn trim_queued_responses(&mut self, member: &P, requested: &[HistoryIndex]) {
         let mut room = MAX_PULLED;
         self.intents.retain(|to, intent| match intent {
@@ -221,8 +224,8 @@ fn target_for<P: Peer>(cx: &mut Cx<'_, P>, addr: &P, messages: usize) -> Target<
     }
 }
 
-/// Whether an origin is this node in its current generation or a later one. Messages from its earlier generations were
-/// lost in the restart, so they are pulled like any others.
+/// Whether an origin is this node in its current generation or a later one. This node lost the messages of its earlier
+/// generations when it restarted, so it pulls them like any other member's messages.
 fn is_current_or_later_run<P: Peer>(cx: &Cx<'_, P>, origin: Identity) -> bool {
     origin.id == cx.me.id && origin.generation >= cx.me.generation
 }

@@ -57,9 +57,9 @@ pub(in crate::broadcast) struct Walk<P> {
     lost_at: Instant,
     /// The first origin that did not fit into this node's own page.
     own_rest: Option<Identity>,
-    /// Number of pages of the last walk that showed no missing message.
+    /// Number of pages in the last walk that revealed no missing messages.
     idle_pages: u32,
-    /// Number of full requests since the peer's last new message.
+    /// Number of maximum-size pull requests since the peer last supplied a new message.
     empty_requests: u8,
     /// Number of walks since the last new message.
     pub(in crate::broadcast) idle_walks: u32,
@@ -86,9 +86,9 @@ impl<P: Peer> Walk<P> {
 
     /// Returns the earliest time at which a mismatch may start or resume a walk.
     ///
-    /// Messages in flight also cause mismatches, so each page without a missing message extends the delay, which makes
-    /// the cost independent of the number of origins. Some mismatches cannot be repaired at all, so unproductive walks
-    /// back off exponentially (Trickle, RFC 6206).
+    /// Messages in flight also cause mismatches. Each page that reveals no missing message therefore extends the delay,
+    /// so that the cost of walks does not depend on the number of origins. Some mismatches cannot be repaired at all,
+    /// so unproductive walks back off exponentially (Trickle, RFC 6206).
     fn next_at(&self, cx: &Cx<'_, P>) -> Instant {
         if self.position.is_some() {
             return self.lost_at;
@@ -112,8 +112,8 @@ impl<P: Peer> Broadcast<P> {
         _ = packet.section(tag::MESSAGE_FINGERPRINT, |w| w.u32(fingerprint));
     }
 
-    /// Handles a member's fingerprint. A mismatch starts a walk, but if the local fingerprint is changing, the mismatch
-    /// must persist first.
+    /// Handles a member's fingerprint. A mismatch starts a walk. While the local fingerprint is still changing, the
+    /// walk starts only if the mismatch persists.
     pub(in crate::broadcast) fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &P, fingerprint: u32) {
         if self.log.agrees(cx.now, &Retention::new(cx), fingerprint) {
             self.walk.mismatch_since = None;
@@ -141,7 +141,8 @@ impl<P: Peer> Broadcast<P> {
 
     /// Requests the page at the walk's position. `messages` is the number of messages that will arrive ahead of it.
     fn ask_for_page(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, messages: usize) {
-        // Each datagram extends the timeout, but a frame shows no progress until it is complete.
+        // Each datagram that arrives extends the timeout. A frame shows no progress until it is complete, so allow for
+        // its transfer time in advance.
         let transfer = match to.lane {
             Lane::Stream => cx.table.link_to(to.row).receive_timeout(messages * self.log.history.average_bytes()),
             Lane::Datagram => Duration::ZERO,
@@ -224,7 +225,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles a digest that asks for this node's in return.
+    /// Handles a member's digest that also requests this node's digest in return.
     pub(in crate::broadcast) fn handle_compare(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -21,7 +21,8 @@ use crate::wire::broadcast::ShortId;
 
 /// Maximum number of tracked messages. Beyond this, the node stops waiting for acks of the oldest.
 const MAX_FLIGHTS: usize = 8192;
-/// Acks are delayed, so that several share a packet, while this many messages arrive within [`BUSY_PERIOD`].
+/// The message rate counts as high while this many messages arrive within [`BUSY_PERIOD`]. Acks are then delayed, so
+/// that several can share a packet.
 const BUSY_MESSAGE_COUNT: usize = 4;
 const BUSY_PERIOD: Duration = Duration::from_millis(20);
 
@@ -33,26 +34,27 @@ pub(crate) struct Flight {
     pub(crate) accepted_at: Instant,
     /// Neighbours that are known to have the message.
     pub(crate) holders: Slots,
-    /// Neighbours that it was pushed to and that have not acknowledged it.
+    /// Neighbours that the message was pushed to and that have not acked it.
     pub(crate) pending: Slots,
-    /// Neighbours for which it is queued.
+    /// Neighbours for which the message is queued.
     pub(crate) queued: Slots,
     size_bytes: u32,
-    /// Neighbours for which its size counts against the send window.
+    /// Neighbours for which the message counts against the send window.
     in_flight: Slots,
-    /// Neighbours for which it had to wait in the queue.
+    /// Neighbours for which the message had to wait in the queue.
     pub(crate) delayed: Slots,
-    /// Neighbours whose acknowledgement was due while it was still queued.
+    /// Neighbours whose ack timer expired while the message was still queued.
     pub(crate) overdue: Slots,
-    /// Whether it has yet to be announced.
+    /// Whether the message has yet to be announced.
     pub(crate) needs_announcement: bool,
     /// Whether the message was pulled when it was already old enough to have reached all members.
     pub(crate) settled: bool,
-    /// For each neighbour, the number of transmissions and of queries whether the message arrived.
+    /// For each neighbour, the number of transmissions plus the number of queries asking whether the message arrived.
     pub(crate) attempts: [u8; MAX_LINKS],
     /// For each neighbour, the number of times that it has requested the message.
     pub(crate) grafts: [u8; MAX_LINKS],
-    /// For each neighbour, 1 plus the milliseconds from `accepted_at` until its first copy was sent. 0 if none was.
+    /// For each neighbour, 1 plus the milliseconds from `accepted_at` until the first copy was sent, or 0 if no copy
+    /// has been sent.
     written: [u16; MAX_LINKS],
 }
 
@@ -63,7 +65,7 @@ impl Flight {
         Some(now.since(self.accepted_at + Duration::from_millis(u64::from(written))))
     }
 
-    /// Whether it is still queued for a neighbour.
+    /// Whether the message is still queued for any neighbour.
     pub(crate) fn is_queued(&self) -> bool {
         self.queued != Slots::default()
     }
@@ -338,8 +340,8 @@ impl SendGate for LinkGate<'_> {
         flight.in_flight.insert(slot);
         if !counted {
             self.flights.window.wrote(slot, size_bytes);
-            // Time only the first copy, because the ack of an earlier one could yield an RTT near zero (Karn and
-            // Partridge, SIGCOMM 1987).
+            // Time only the first copy. If a retransmission were timed, the ack of an earlier copy could yield an RTT
+            // near zero (Karn and Partridge, SIGCOMM 1987).
             if is_first {
                 self.flights.window.time(now, index, slot, self.queued + u64::from(size_bytes));
             }

@@ -38,7 +38,7 @@ const MAX_ANNOUNCERS: usize = 4;
 #[derive(Debug)]
 struct Missing {
     due: Instant,
-    /// In the order of their announcements.
+    /// The neighbours that announced the message, in the order of their announcements.
     announcers: SmallVec<[Announcer; MAX_ANNOUNCERS]>,
     /// Number of rounds of grafts.
     rounds: u8,
@@ -48,14 +48,15 @@ struct Missing {
 #[derive(Clone, Copy, Debug)]
 struct Announcer {
     slot: LinkSlot,
-    /// Number of times that it was asked for the message.
+    /// Number of times that this neighbour has been asked for the message.
     grafts: u8,
 }
 
 #[derive(Debug)]
 pub(crate) struct Lazy {
     announce_at: Option<Instant>,
-    /// The earliest time for the next round. Rounds before `lossy_until` are not followed by a pause.
+    /// The earliest time for the next announcement round. Until `lossy_until`, there is no minimum interval between
+    /// rounds.
     pause_ends: Instant,
     lossy_until: Instant,
     missing: BTreeMap<ShortId, Missing>,
@@ -129,7 +130,7 @@ impl Missing {
         Self { due, announcers: SmallVec::from_slice(&[Announcer { slot, grafts: 0 }]), rounds: 0 }
     }
 
-    /// Remembers another announcer. Returns false if it is known already, or if there are enough.
+    /// Records another announcer. Returns false if the announcer is already known or the list is full.
     fn add_announcer(&mut self, slot: LinkSlot) -> bool {
         let is_added = self.announcers.len() < MAX_ANNOUNCERS && self.announcers.iter().all(|known| known.slot != slot);
         if is_added {
@@ -162,7 +163,8 @@ impl<P: Peer> Broadcast<P> {
     /// Schedules an announcement round, unless one is already scheduled.
     pub(in crate::broadcast) fn announce_later(&mut self, cx: &mut Cx<'_, P>) {
         if self.lazy.announce_at.is_none() {
-            // One end of a link should announce well before the other, but under high loss the first must be early.
+            // A wide random delay lets one end of a link announce well before the other. Under high loss, use a
+            // narrower range so that the first announcement is sent early.
             let propagation_time = timing::propagation_time(cx.table);
             let wait =
                 random_delay(cx, if cx.table.loss.is_high() { propagation_time * 2 / 5 } else { propagation_time });
@@ -223,7 +225,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Asks a new neighbour whether it has the recent messages. It may have had no other links.
+    /// Asks a new neighbour whether it has the recent messages, because it may have been without links until now.
     pub(in crate::broadcast) fn announce_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         self.send_recent_ids(cx, slot, timing::recent(cx), tag::ASK);
     }

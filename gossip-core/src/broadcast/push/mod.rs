@@ -93,7 +93,7 @@ impl<P: Peer> Broadcast<P> {
                         self.push_id_only(cx, slot, class, index);
                     }
                 }
-                // This node is still fetching the content, and pushes the message when that has arrived.
+                // This node is still fetching the content, and pushes the message once the content has arrived.
                 Some(_) if self.is_being_fetched(index) => (),
                 _ => self.push_to(cx, slot, class, index),
             }
@@ -312,7 +312,7 @@ impl<P: Peer> Broadcast<P> {
         // After a retransmission it is unknown which copy an ack belongs to (Karn and Partridge, SIGCOMM 1987).
         let Some(flight) = self.flights.get_mut(index) else { return };
         let was_sent_once = flight.attempts[usize::from(slot)] == 1 && flight.grafts[usize::from(slot)] == 0;
-        // The age of the message is a round trip only if it did not wait in the outbox.
+        // The message's age is a valid RTT sample only if the message did not wait in the outbox.
         let unqueued_rtt = (!flight.delayed.contains(slot)).then(|| cx.now.since(flight.accepted_at));
         if let Some(rtt) = unqueued_rtt.filter(|_| was_sent_once) {
             let SendOrder { position, copies } = send_order(index, slot, &flight.attempts);
@@ -361,7 +361,7 @@ impl<P: Peer> Broadcast<P> {
         let timeout = link.path.retry_after(should_retransmit_early(cx));
         let Some(flight) = self.flights.get_mut(index).filter(|flight| flight.pending.contains(slot)) else { return };
         if flight.queued.contains(slot) {
-            // The message has not left the outbox yet. Its timer starts again when it does.
+            // The message has not left the outbox yet. Its ack timer restarts when the message is sent.
             flight.overdue.insert(slot);
             return;
         }
@@ -419,8 +419,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Takes one retransmission from the budget, and returns whether the caller may retransmit. It refuses under high
-    /// load or congestion, where a missing ack is more likely late than lost.
+    /// Spends one retransmission from the budget, and returns whether the caller may retransmit. Returns false under
+    /// high load or congestion, where a missing ack is more likely to be late than lost.
     fn try_spend_retransmission(&mut self) -> bool {
         !self.tree.load.is_high()
             && !self.flights.window.is_congested()
@@ -440,7 +440,8 @@ fn sends_in_ascending_order(index: HistoryIndex) -> bool {
     index % 2 == 0
 }
 
-/// Returns where a neighbour's copy came in the order of sending. `attempts` is above 0 for each link that got a copy.
+/// Returns the position of a neighbour's copy in the send order. `attempts` is above 0 for each link that was sent a
+/// copy.
 fn send_order(index: HistoryIndex, slot: LinkSlot, attempts: &[u8; MAX_LINKS]) -> SendOrder {
     let copies = attempts.iter().filter(|count| **count > 0).count();
     let on_lower_slots = attempts[..usize::from(slot)].iter().filter(|count| **count > 0).count();

@@ -80,7 +80,7 @@ impl<P: Peer> Broadcast<P> {
         self.acknowledge(cx, slot, tag, short_id);
     }
 
-    /// Handles a section that only neighbours may send. The sender may mistakenly believe that it is one.
+    /// Handles a section that only neighbours may send. The sender may mistakenly believe that it is a neighbour.
     pub(in crate::broadcast) fn handle_neighbour(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -122,8 +122,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles PRUNE: the neighbour had these messages already, and does not consider the link part of the tree. This
-    /// node stops treating it as a child, and advertises its position in the tree to it again.
+    /// Handles PRUNE: the neighbour already had these messages, and does not consider the link part of the tree. This
+    /// node stops treating the neighbour as a child, and sends it a new tree advert.
     fn handle_pruned(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, ids: List<'_, ShortId>) {
         for id in ids.iter() {
             self.on_ack(cx, slot, id);

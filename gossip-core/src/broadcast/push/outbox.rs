@@ -40,7 +40,7 @@ pub(crate) trait SendGate {
 pub(crate) struct Outbox {
     /// History indices and sizes of the queued messages, by class.
     messages: [VecDeque<(HistoryIndex, u32)>; Class::ALL.len()],
-    /// Counts, modulo 8, the packets for which several classes competed. It decides which class goes first.
+    /// Number of packets for which several classes competed, modulo 8. The count determines which class goes first.
     turn: u8,
     /// Size of the queued messages in bytes.
     queued_bytes: usize,

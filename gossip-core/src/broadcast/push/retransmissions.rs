@@ -1,5 +1,5 @@
-//! Enforces a retransmission budget and detects spurious retransmissions, where the ack was merely late. These increase
-//! the link's timeout so that they become less frequent.
+//! Enforces a retransmission budget and detects spurious retransmissions, where the ack was merely late. Each spurious
+//! retransmission increases the link's timeout, which makes further ones less likely.
 
 use core::time::Duration;
 
@@ -29,7 +29,7 @@ struct Retransmission {
 #[derive(Debug)]
 pub(crate) struct Retransmissions {
     budget: u16,
-    /// Newest first.
+    /// The most recent retransmissions, newest first.
     last: VecDeque<Retransmission>,
     /// Whether any ack has arrived yet.
     pub(crate) is_measured: bool,
@@ -63,7 +63,7 @@ impl Retransmissions {
         }
     }
 
-    /// Returns a lower bound on an ack's RTT if it shows that the timeout was too short.
+    /// Returns a lower bound on an ack's RTT if the ack shows that the timeout was too short.
     ///
     /// An ack that arrives sooner than the minimum RTT must belong to the previous attempt (the Eifel algorithm, RFC
     /// 3522, uses timestamps for this). An ack that is late even for the last attempt was delayed in a queue.
@@ -77,7 +77,7 @@ impl Retransmissions {
     ) -> Option<Duration> {
         let at = self.last.iter().position(|repeat| (repeat.index, repeat.slot) == (index, slot))?;
         let [before, last] = self.last[at].tries;
-        // The minimum RTT covers only recent samples, so jitter makes many acks arrive sooner.
+        // Allow for jitter: the minimum RTT covers only recent samples, so many acks arrive sooner than it predicts.
         let soonest = last + path.shortest.saturating_sub(jitter * 3);
         let rtt = if now < soonest { now.since(before) } else { now.since(last) };
         if now < soonest || rtt > path.timeout() {

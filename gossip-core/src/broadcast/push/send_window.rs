@@ -170,7 +170,8 @@ impl SendWindow {
             base[0] = shortest;
         }
         base[0] = base[0].min(rtt);
-        // A queue at this node delays all acknowledgements, a queue at a neighbour only its own.
+        // Use the minimum delay, because a queue at this node delays all acks, whereas a queue at a neighbour delays
+        // only that neighbour's acks.
         let late = rtt - base[0].min(base[1]);
         let queue = late.saturating_sub(usual);
         self.late = Some(self.late.map_or(queue, |before| before.min(queue)));

@@ -79,7 +79,7 @@ impl Survey {
     pub fn until(share: f64) -> Self {
         let share = if share.is_nan() { 1.0 } else { share.clamp(0.0, 1.0) };
         let share_ppm = (share * ONE as f64) as u32;
-        // If all n members asked have the message, the bound is n / (n + z^2).
+        // If all n sampled members have the message, the lower bound is n / (n + z^2).
         let others = (ONE - u128::from(share_ppm)).max(1);
         let needed = (Z_SQUARED * u128::from(share_ppm) / (ONE * others)) as usize + 1;
         Self { sample: needed.clamp(MIN_SURVEYED, MAX_SURVEYED), share_ppm, ..Self::default() }

@@ -72,7 +72,7 @@ struct ActiveSurvey {
 /// Surveys, and published messages that are awaiting their first ack.
 #[derive(Debug, Default)]
 pub(crate) struct Receipts {
-    /// Oldest first.
+    /// The surveys, oldest first.
     surveys: Vec<ActiveSurvey>,
     /// Unacknowledged published messages, as `(next check, history index, requests sent)`.
     watched: BinaryHeap<Reverse<(Instant, HistoryIndex, u8)>>,
@@ -111,7 +111,7 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         let timeout = self.links.iter().map(|(_, link)| link.path.timeout()).max();
-        // One timeout for the message, and one for its retransmission.
+        // Allow one timeout for the message and another for its retransmission.
         let wait = timeout.unwrap_or(cx.table.typical_response_timeout()) * 2;
         self.receipts.watched.push(Reverse((cx.now + wait, index, 0)));
         let kept = self.log.history.indices();

@@ -1,7 +1,7 @@
 //! Fetches message content that topic filtering omitted but that this node needs.
 //!
-//! The first request goes to the neighbour that omitted it, which may not have known about the subscription yet.
-//! Retries go to the origin, which stores its own messages, or to neighbours that receive the topic.
+//! The first request goes to the neighbour that omitted the content, which may not have known about the subscription
+//! yet. Retries go to the origin, which stores its own messages, or to neighbours that receive the topic.
 
 use gossip_collections::SmallVec;
 use gossip_collections::map::BTreeMap;
@@ -55,8 +55,8 @@ impl Fetches {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Fetches a new message's omitted content if this node subscribes to its topic. For a pushed message, a downstream
-    /// subscriber is also sufficient.
+    /// Fetches a new message's omitted content if this node subscribes to its topic. If the message was pushed, the
+    /// content is also fetched on behalf of downstream subscribers.
     pub(in crate::broadcast) fn fetch_if_wanted(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -167,7 +167,8 @@ impl<P: Peer> Broadcast<P> {
         self.push_again(cx, index);
     }
 
-    /// Pushes a message to the neighbours that waited for it, with or without content.
+    /// Pushes a message to the neighbours that were waiting for its fetch to end, whether or not the content was
+    /// obtained.
     fn push_again(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex) {
         let Some(flight) = self.flights.get_mut(index) else { return };
         let have = flight.holders.union(flight.pending);

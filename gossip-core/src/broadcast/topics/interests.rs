@@ -9,7 +9,7 @@ use crate::wire::broadcast::{MAX_INTERESTS, TopicHash};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Interests {
     All,
-    /// Only these, in ascending order.
+    /// Only the topics with these hashes, in ascending order.
     Some(Vec<TopicHash>),
 }
 

@@ -32,7 +32,7 @@ const ID_BATCH_DELAY: Duration = Duration::from_millis(20);
 pub(crate) struct Topics {
     /// The application's subscriptions, or `None` for all topics.
     names: Option<BTreeSet<Box<[u8]>>>,
-    /// The hashes of those topics and of the internal ones, as advertised to other members.
+    /// The hashes of the subscribed and internal topics, as advertised to other members.
     own: Interests,
     /// Whether this node or a neighbour has ever restricted its topics. Until then, no subscriptions are advertised.
     pub(crate) active: bool,

@@ -29,7 +29,7 @@ const LOAD_COOLDOWN: Duration = Duration::from_secs(5);
 const COPIES: usize = 3;
 /// If more bytes than this are queued for neighbours, a node under load sheds one more child.
 const BACKLOG: usize = 128 << 10;
-/// Penalty increment for each excess child. The last child within the limit gets a quarter of it.
+/// Penalty increment for each excess child. The last child within the limit gets a penalty of a quarter of this step.
 const PENALTY_STEP: u32 = (20_000 / UNIT) as u32;
 /// Delay before the first request for a round, so that other nodes can detect the load too.
 const SEEN_BY_ALL: Duration = Duration::from_millis(20);
@@ -51,7 +51,7 @@ pub(crate) struct Load {
     /// When the current period of high load ends, if there is one.
     until: Option<Instant>,
     pub(crate) uplink: CopyTime,
-    /// When to ask for the next round, and how long to wait after that.
+    /// When to request the next round, and how long to wait after that request.
     rebalance_at: Option<Instant>,
     wait: Duration,
 }
@@ -258,7 +258,7 @@ mod tests {
         (0..11).map(children).max().unwrap_or(0)
     }
 
-    /// Lets each node relay a message per millisecond.
+    /// Runs the harness with each node relaying one message per millisecond.
     fn run_loaded(harness: &mut Harness, time: Duration) {
         let end = harness.now + time;
         while harness.now < end {

@@ -13,8 +13,8 @@
 //! each time, and only the latest state is sent. Only rounds reach all members. The root rate-limits them in the same
 //! way, and load penalties change only with a new round.
 //!
-//! The advert to a new parent bypasses the limit, because the parent pushes nothing until it arrives. Each received
-//! advert triggers at most one of these, so they cannot multiply.
+//! The advert to a new parent bypasses the rate limit, because the parent pushes nothing until it receives that advert.
+//! Each received advert triggers at most one such advert, so they cannot multiply.
 
 pub(super) mod load;
 
@@ -38,14 +38,15 @@ use crate::wire::overlay::Advert;
 /// Initial interval between requested rounds, which then backs off exponentially. This and the next two constants are
 /// multiples of the slowest link's timeout, so that they adapt to the network.
 const MIN_ROUND_INTERVAL: u32 = 2;
-/// How long a node with neighbours waits to hear of a lower root before claiming to be the root itself.
+/// How long a node with neighbours waits to hear of a root with a lower short name before claiming to be the root
+/// itself.
 const ROOT_CLAIM_DELAY: u32 = 4;
 /// How long the parent may lag behind the newest round known to other neighbours.
 const STALE_PARENT_TIMEOUT: u32 = 16;
 /// Maximum number of rounds by which an advert may be ahead. A node never misses this many rounds from an honest root.
 const MAX_ROUNDS_AHEAD: u16 = 1 << 14;
-/// How long a node without a route remembers its root. This prevents a forged round (compare the expiry in RFC 8966
-/// §3.7.3) or a root that has left the overlay from excluding the node from the tree permanently.
+/// How long a node without a route remembers its root. Without this expiry, a forged round or a root that has left the
+/// overlay could exclude the node from the tree permanently (compare RFC 8966 §3.7.3).
 const ROOT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Fixed cost added to each hop's latency, in distance units.
 const HOP_COST: u32 = 4;
@@ -314,7 +315,8 @@ impl<P: Peer> Broadcast<P> {
             link.last_sent = None;
         }
         if link.advert.replace(advert) == Some(advert) && advert.parent {
-            // The child repeats its advert to ask whether this node knows it as a child.
+            // A child repeats its advert to check that this node has registered it as a child, so respond with an
+            // advert.
             link.last_sent = None;
         }
         let left = link.child && !advert.parent;
@@ -327,8 +329,8 @@ impl<P: Peer> Broadcast<P> {
         if advert.child != parent || (behind && advert.parent) {
             link.last_sent = None;
         }
-        // A round that this root never started must be forged. Supersede it at a limited rate, or rounds could start
-        // faster than they propagate.
+        // A round that this root never started must be forged. Supersede it, but at a limited rate, because rounds
+        // could otherwise start faster than they propagate.
         let is_forged = Some(advert.root) == me && is_ahead(advert.round, self.tree.own_round);
         if is_forged || advert.hurry {
             self.request_round(cx);
@@ -400,8 +402,8 @@ impl<P: Peer> Broadcast<P> {
         self.send_adverts(cx, route, has_new_parent);
     }
 
-    /// Resends the advert to a new parent until it is confirmed. If it were lost, the parent would never push to this
-    /// node.
+    /// Resends the advert to a new parent until the parent confirms it. If the advert were lost, the parent would never
+    /// push to this node.
     fn adopt_parent(&mut self, now: Instant, route: Route) {
         let before = self.tree.adopt_at.take();
         let Some(slot) = route.parent else { return };
@@ -439,7 +441,8 @@ impl<P: Peer> Broadcast<P> {
                 self.tree.advertise_at = Some(self.tree.advertise_at.map_or(at, |first| first.min(at)));
                 continue;
             }
-            // Do not back off for a lower root, since that can happen only once per member until the root is lost.
+            // Do not back off when advertising a root with a lower short name. Until the root is lost, that can happen
+            // at most once per member.
             let lower = link.last_sent.is_some_and(|last_sent| advert.root < last_sent.root);
             link.adverts.sent(cx.now, link.path.timeout(), !lower);
             self.tree.needs_round &= !advert.hurry;

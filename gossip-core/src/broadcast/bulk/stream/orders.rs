@@ -30,7 +30,8 @@ const MAX_WINDOW: usize = 768 << 10;
 /// that reaches the maximum window has therefore carried about 4 MB/s, and is considered fast.
 const FAST_ORDER_TIME: Duration = Duration::from_millis(50);
 const GROWTH: usize = 4;
-/// A link below the maximum window is considered slow after this many late orders without window growth.
+/// A link that has not reached the maximum window is considered slow once this many orders have completed late without
+/// the window growing.
 const MAX_LATE: u8 = 4;
 /// Timeout for the first frame, in multiples of [`base_timeout`]. `STALL_TIMEOUTS` applies to subsequent frames.
 const FIRST_FRAME_TIMEOUTS: u32 = 5;
@@ -136,7 +137,8 @@ impl<P: Peer> Bulk<P> {
             let Orders { are_accepted, is_near, .. } = neighbour.orders;
             let has_lane = streams(cx.config) && cx.table.takes_frames(neighbour.row, cx.now);
             let is_fit = cx.table.stream(neighbour.row).is_none_or(|stream| stream.is_fit_for_payloads(cx.now));
-            // Avoid lossy paths, where TCP mistakes random loss for congestion and downloads from partners do not.
+            // Avoid streaming on lossy paths. TCP mistakes random loss for congestion, whereas downloads from partners
+            // do not.
             are_accepted && is_near && has_lane && is_fit && !cx.table.loss.is_high()
         })
     }
@@ -255,7 +257,7 @@ impl<P: Peer> Bulk<P> {
             cx.table.stream_mut(neighbour.row).handle_silence(cx.now);
             return false;
         }
-        // A single frame is lost if the transport's queue is full, or the connection is replaced.
+        // An individual frame can be lost if the transport's queue is full or the connection is replaced.
         while let Some(lost) = orders.open.front().copied().filter(|open| cx.now >= open.at + IDLE) {
             orders.open.pop_front();
             orders.open_bytes -= lost.bytes;

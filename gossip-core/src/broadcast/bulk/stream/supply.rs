@@ -58,7 +58,8 @@ fn step<'a>(body: &'a Body, order: &Order, room: usize) -> Step<'a> {
     match body.bytes(order.first, count) {
         Some(bytes) if count > 0 => Step::Send(bytes, count),
         _ if body.have.contains(order.first) => Step::Full,
-        // Parts from partners arrive out of order, so in that case the neighbour should use partners too.
+        // Wait only for a payload that is being streamed or pushed. If this node is downloading it from partners, the
+        // parts arrive out of order, so the neighbour should use partners too.
         _ if body.is_ordered || is_pushed(&body.manifest) => Step::Wait,
         _ => Step::Refuse,
     }

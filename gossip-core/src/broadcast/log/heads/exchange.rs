@@ -17,8 +17,9 @@ use crate::wire::{Item as _, Writer, tag};
 
 /// Time between two fingerprints.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// A due fingerprint is attached to a random one in this many probes. Probes follow a fixed schedule, so some members
-/// would otherwise never receive one.
+/// Once a fingerprint is due, each probe carries it with a probability of `1 / PROBES_PER_DRAW`.
+///
+/// Probes follow a fixed schedule, so without this randomisation some members would never receive a fingerprint.
 const PROBES_PER_DRAW: u32 = 4;
 /// Minimum time between two comparisons of fingerprints, each of which reads all heads.
 const COMPARISON_PAUSE: Duration = Duration::from_secs(1);

@@ -28,10 +28,10 @@ pub(super) struct Head {
     pub(super) short_name: u32,
     pub(super) first: Published,
     pub(super) last: Published,
-    /// The messages after `last`, up to this sequence number, are not application messages.
+    /// All messages after `last`, up to and including this sequence number, are known not to be application messages.
     pub(super) quiet_through: u64,
-    /// Messages up to this sequence number are not expected, because they predate this member or were received before
-    /// it restarted.
+    /// Messages up to this sequence number are not expected, because they were published before this node joined or
+    /// received before it restarted.
     pub(super) baseline: Option<u64>,
     /// The lowest and highest sequence numbers received or reported as lost since startup. The log tracks holes between
     /// them.
@@ -53,7 +53,8 @@ impl Head {
         }
     }
 
-    /// Merges the latest message known to some source. This node expects the messages published since `expected_since`.
+    /// Updates the head with the latest message that some source knows of. This node expects to receive the messages
+    /// published since `expected_since`.
     pub(super) fn add(&mut self, message: Published, quiet_through: u64, expected_since: Millis) {
         self.add_first(message);
         if message.number > self.last.number {
@@ -84,14 +85,14 @@ impl Head {
         self.baseline.or((self.first.at >= expected_since).then(|| self.first.number - 1))
     }
 
-    /// Returns the expected range below the covered one.
+    /// Returns the range of expected messages that precede the `covered` range.
     pub(super) fn missing_start(&self, expected_since: Millis) -> Option<(u64, u64)> {
         let after = self.expected_after(expected_since)?;
         let last = self.covered?.0.saturating_sub(1);
         (after < last.min(self.last.number)).then(|| (after + 1, last))
     }
 
-    /// Returns the expected range above the covered one, up to `last`.
+    /// Returns the range of expected messages that follow the `covered` range, up to `last`.
     pub(super) fn missing_end(&self, expected_since: Millis, last: u64) -> Option<(u64, u64)> {
         let expected_after = self.expected_after(expected_since).unwrap_or(self.first.number);
         let after = expected_after.max(self.covered.map_or(0, |(_, high)| high));

@@ -25,7 +25,7 @@ const ARRIVAL_TIME: Millis = 10_000;
 pub(crate) struct Heads {
     pub(super) heads: BTreeMap<Identity, Head>,
     pub(super) capacity: usize,
-    /// Maximum number of members, whose heads do not count against the capacity.
+    /// Maximum number of members. The heads of members do not count against the capacity.
     pub(crate) members: usize,
     /// This member expects all messages published since this time. It is `Millis::MAX` until the member joins.
     pub(super) expected_since: Millis,
@@ -75,7 +75,8 @@ impl Heads {
             head.add(message, seen.number, expected_since);
         }
         if seen.number < record.top || !seen.is_for_subscribers {
-            // Any message received after `head.last` cannot be an application message.
+            // `head.last` is the latest application message received, so any received messages that follow it are not
+            // application messages.
             head.add(head.last, record.complete_through(head.quiet_through), expected_since);
         }
         self.revision += 1;
@@ -224,7 +225,7 @@ impl Heads {
         self.heads.values().fold(0, |sum, head| sum ^ hash(head))
     }
 
-    /// The heads of the buckets whose bits are set.
+    /// Returns the heads in the buckets that the bit mask `buckets` selects.
     pub(super) fn in_buckets(&self, now: Instant, buckets: u32) -> impl Iterator<Item = WireHead> {
         let age = move |message: Published| u64::try_from(clock(now).saturating_sub(message.at)).unwrap_or(0);
         self.heads.iter().filter(move |(_, head)| buckets >> bucket(head) & 1 == 1).map(move |(origin, head)| {
