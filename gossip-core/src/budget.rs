@@ -96,7 +96,7 @@ impl Budget {
             lower(&mut broadcast.max_origins, members);
             lower(&mut broadcast.history_bytes, unit * HISTORY / HISTORY_FACTOR);
             lower(&mut broadcast.ordered_bytes, unit * HISTORY / HISTORY_FACTOR / 2);
-            // One download, of up to half the limit, may exceed the limit.
+            // Use two thirds of the share, because one download can exceed the limit by up to half.
             lower(&mut broadcast.bulk_bytes, unit * PAYLOADS / 3 * 2);
         }
         if cfg!(feature = "direct") {
@@ -110,8 +110,8 @@ impl Budget {
         self.events.is_some()
     }
 
-    /// Whether the tables are at their minimum size. That can exceed their share, so they cannot all keep spare
-    /// capacity.
+    /// Whether the tables are at their minimum size. Even that size can exceed their share of the budget, so they
+    /// cannot all keep spare capacity.
     pub(crate) fn is_tight(&self) -> bool {
         self.rows == MIN_ROWS
     }

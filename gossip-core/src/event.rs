@@ -31,7 +31,8 @@ pub enum Event<P> {
     /// The member table changes since the previous batch, with one entry per member in the order of their first change.
     Members(Vec<MemberEvent<P>>),
     /// The network may be partitioned. Either this node no longer receives any packets, or many members failed at about
-    /// the same time: at least three that make up a quarter of the known members, or all of its two or more peers.
+    /// the same time: at least three members and a quarter of those known, or all of this node's peers if it has two or
+    /// more.
     ///
     /// The event is emitted once the counts have stabilised, and again whenever they change by an eighth of the known
     /// members. A mass failure is indistinguishable from a partition. A two-member cluster reports only

@@ -1,4 +1,4 @@
-//! Counters for a node's activity and for each reason to drop or reject data, and the high-water marks of its queues.
+//! A node's statistics: counters of its activity and of dropped or rejected data, and its queues' high-water marks.
 
 /// Describes one counter of `S`, for programs that display or export all counters.
 #[derive(Debug)]
@@ -59,9 +59,9 @@ counters! {
     bytes_sent: "sent_bytes_total",
     /// Packets sent over the stream lane; included in `packets_sent`.
     frames_sent: "frames_sent_total",
-    /// Number of times that less urgent packets had to wait, for `max_bytes_per_second` or because the uplink was full.
+    /// Number of times that less urgent packets were delayed by `max_bytes_per_second` or by a saturated uplink.
     pauses: "sending_paused_total",
-    /// Packets received, dropped ones included.
+    /// Packets received, including those that were dropped.
     packets_received: "packets_received_total",
     /// Bytes of all packets received.
     bytes_received: "received_bytes_total",
@@ -69,101 +69,101 @@ counters! {
     frames_received: "frames_received_total",
     /// Packets dropped because the allow list does not accept their sender.
     dropped_denied: "packets_denied_total",
-    /// Signatures checked.
+    /// Signature verifications performed, whether or not they succeeded.
     signatures_checked: "signatures_checked_total",
-    /// Packets that this node passed on for other members.
+    /// Packets that this node relayed for other members.
     relay_forwarded: "relay_forwarded_total",
-    /// Bytes of the packets that this node passed on for other members.
+    /// Bytes of the packets that this node relayed for other members.
     relay_forwarded_bytes: "relay_forwarded_bytes_total",
-    /// Packets of this node that were sent through a relay.
+    /// Packets that this node sent through a relay.
     relay_sent: "relay_sent_total",
-    /// Searches for another way to a member that did not answer.
+    /// Searches for an alternative route to an unresponsive member.
     relay_searches: "relay_searches_total",
-    /// Pings sent, retries included.
+    /// Pings sent, including retries.
     probes: "probes_total",
-    /// Members that answered neither this node's pings nor those of its helpers.
+    /// Probes in which the target responded to neither direct nor indirect pings.
     probes_failed: "probes_failed_total",
     /// Suspicions that this node raised.
     suspicions: "suspicions_total",
-    /// Failed probes that this node told nobody of, because too few helpers were heard either.
+    /// Failed probes that this node did not report, because too few of the members asked to ping indirectly replied.
     abstentions: "abstentions_total",
-    /// Suspicions that ended because another member got an answer from the suspect.
+    /// Suspicions that were cancelled because another member received a response from the suspect.
     vetoes: "vetoes_total",
     /// Members that this node itself declared down.
     verdicts: "verdicts_total",
-    /// Reports of other members that a member is down or has left, which this node checked with a ping.
+    /// Reports that a member is down or has left, which this node checked by pinging that member.
     claims: "claims_total",
-    /// Checked reports that were dismissed because the member answered.
+    /// Reports of a failure or departure that were dismissed because the member responded to a ping.
     claims_dismissed: "claims_dismissed_total",
-    /// Accusations against this node that it refuted.
+    /// Number of times that this node refuted a suspicion or another incorrect report about itself.
     refutations: "refutations_total",
-    /// Table digests sent because a peer's fingerprint differed.
+    /// Member table digests sent because a peer's table had a different fingerprint (hash).
     table_syncs: "table_syncs_total",
-    /// Broadcast messages received again and dropped.
+    /// Duplicate broadcast messages received and dropped.
     broadcast_duplicates: "broadcast_duplicates_total",
     /// Broadcast messages requested because a peer's digest listed them.
     broadcast_pulls: "broadcast_pulls_total",
     /// Requests sent to neighbours for announced broadcast messages (Plumtree's graft).
     broadcast_grafts: "broadcast_grafts_total",
-    /// Announced broadcast messages that no neighbour sent on request.
+    /// Broadcast messages that were announced and requested, but that no neighbour then sent.
     broadcast_promises_broken: "broadcast_promises_broken_total",
-    /// Requests for missed messages put off by `broadcast.catch_up_bytes_per_second`.
+    /// Requests for missed messages that were delayed by `broadcast.catch_up_bytes_per_second`.
     broadcast_catch_up_waits: "broadcast_catch_up_waits_total",
-    /// Requested parts of large payloads that arrived.
+    /// Requested parts of large payloads received.
     bulk_parts: "bulk_parts_total",
-    /// Parts of large payloads that arrived again.
+    /// Duplicate parts of large payloads received.
     bulk_again: "bulk_parts_again_total",
-    /// Parts sent to members that requested them.
+    /// Parts of large payloads sent to members that requested them.
     bulk_served: "bulk_parts_served_total",
     /// Large payloads whose parts did not match the checksum and were requested again.
     bulk_spoiled: "bulk_spoiled_total",
-    /// Broadcast messages of the application that were refused because too much is queued. The call returned an error.
+    /// Attempts to publish a broadcast message that returned an error because too much data was queued.
     broadcast_busy: "broadcast_refused_busy_total",
-    /// Gaps in broadcast messages reported to the application. It grows if and only if a loss is reported.
+    /// Gaps in broadcast messages reported to the application. This increases if and only if a loss is reported.
     broadcast_gaps: "broadcast_gaps_total",
-    /// Broadcast messages not delivered because they had expired, been replaced or been taken back before they arrived.
+    /// Broadcast messages not delivered because they had expired, been replaced or been cancelled before delivery.
     broadcast_withdrawn: "broadcast_withdrawn_total",
-    /// Broadcast messages received without their content, because nobody on this side seemed to want the topic.
+    /// Broadcast messages received without their content, because this node did not appear to need their topic.
     broadcast_left_out: "broadcast_left_out_total",
-    /// Requests for content that was left out but is wanted after all.
+    /// Requests for the content of broadcast messages that arrived without it but turned out to be needed.
     broadcast_fetches: "broadcast_fetches_total",
-    /// Links to neighbours given up because the neighbour did not answer.
+    /// Links in the broadcast overlay that were closed because the neighbour did not respond.
     broadcast_links_lost: "broadcast_links_lost_total",
-    /// Direct messages sent, without retransmissions.
+    /// Direct messages sent, excluding retransmissions.
     direct_sent: "direct_sent_total",
     /// Retransmissions of direct messages.
     direct_repeated: "direct_repeated_total",
-    /// Direct messages of this node that the receiver acknowledged.
+    /// Outgoing direct messages that the receiver acknowledged.
     direct_delivered: "direct_delivered_total",
-    /// Direct messages of this node given up without an acknowledgement.
+    /// Outgoing direct messages that were abandoned without an acknowledgement.
     direct_failed: "direct_failed_total",
     /// Direct messages delivered to the application.
     direct_received: "direct_received_total",
-    /// Direct messages received again and acknowledged again.
+    /// Duplicate direct messages received and acknowledged again.
     direct_duplicates: "direct_duplicates_total",
     /// Key-value entries received that were already known or superseded.
     kv_duplicates: "kv_duplicates_total",
-    /// Anti-entropy requests sent for the key-value map.
+    /// Anti-entropy requests sent for the key-value store.
     kv_syncs: "kv_syncs_total",
-    /// Key comparisons that this node started because both sides had seen the same writes and held different entries.
+    /// Key comparisons started because this node and a peer had seen the same writes but held different entries.
     kv_comparisons: "kv_comparisons_total",
-    /// Number of times that another process was found to write under this node's id and generation.
+    /// Number of times that another process was found to be writing with this node's id and generation.
     kv_namesakes: "kv_namesakes_total",
     /// Timestamps received that were ahead of the wall clock by more than `kv.max_clock_drift`.
     kv_skewed: "kv_clock_skew_total",
-    /// Bytes sent to find out which members lack writes.
+    /// Bytes sent to monitor which members are missing key-value writes.
     monitor_bytes: "monitor_bytes_total",
-    /// Bytes sent for membership, without the headers of packets.
+    /// Bytes sent for membership, excluding packet headers.
     membership_bytes: "membership_bytes_total",
-    /// Bytes sent for broadcast messages, without headers. In mode `tree`, writes of keys travel with them.
+    /// Bytes sent for broadcast messages, excluding headers. In `tree` mode, this includes key-value writes.
     broadcast_bytes: "broadcast_bytes_total",
-    /// Bytes sent for comparing and repairing the key-value store, without headers.
+    /// Bytes sent for comparing and repairing the key-value store, excluding headers.
     kv_bytes: "kv_bytes_total",
-    /// Bytes sent for direct messages, without headers.
+    /// Bytes sent for direct messages, excluding headers.
     direct_bytes: "direct_bytes_total",
-    /// Bytes sent to average aggregates, without headers.
+    /// Bytes sent for gossip averaging of aggregates, excluding headers.
     aggregate_bytes: "aggregate_bytes_total",
-    /// Estimates of aggregates refused because nobody contributes under the name, or because a number is impossible.
+    /// Aggregate estimates rejected because they were invalid or no member contributes to that aggregate.
     aggregates_refused: "aggregates_refused_total",
 
     "packets_dropped_total", "Packets received and dropped, by reason." {

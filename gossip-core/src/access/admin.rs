@@ -12,7 +12,8 @@ use super::{AccessError, Invite, InviteId, Ticket, View, unix_seconds};
 use crate::identity::{Identity, NodeId};
 use crate::seal::{KeyPair, Keyring};
 
-/// An access change. Every change rotates the cluster key, and merges any rival lists that the member has seen.
+/// An access change. Every change rotates the cluster key, and merges any rival (concurrently signed) lists that the
+/// member has seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
@@ -119,7 +120,7 @@ impl Admin {
         let cards: BTreeSet<Entry> =
             view.all_cards().filter(|card| card.is_valid(&self.realm)).map(|card| card.entry).collect();
         let mut members: BTreeMap<Entry, u32> = view.lists().flat_map(|list| list.body.kept.iter().copied()).collect();
-        // A member that is already kept must not gain another entry under a revoked or expired invite.
+        // A member that is already in `kept` must not gain another entry under a revoked or expired invite.
         let is_open =
             |entry: &&Entry| view.lists().all(|list| list.check_invite(&entry.invite, list.head.date).is_ok());
         members.extend(cards.iter().filter(is_open).map(|entry| (*entry, date)));

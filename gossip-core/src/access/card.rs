@@ -58,7 +58,8 @@ impl Entry {
         })
     }
 
-    /// Returns how many seconds a member may be absent before it loses its card, and then its entry in the list.
+    /// Returns how many seconds a member may be absent before its card expires, and after that its entry in the access
+    /// list.
     pub(super) fn lifetime(&self) -> u32 {
         if self.has_disk { 90 * DAY_SECONDS } else { 2 * DAY_SECONDS }
     }

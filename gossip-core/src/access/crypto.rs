@@ -67,7 +67,8 @@ impl Realm {
         KeyPair::has_signed(by, purpose.name(), &[&self.digest(), message].concat(), signature)
     }
 
-    /// Returns the key that encrypts key requests and responses. Any invite yields it, so it only keeps outsiders away.
+    /// Returns the key that encrypts key requests and responses. It can be derived from any invite, so it protects only
+    /// against parties that have no invite.
     pub(super) fn handshake_key(&self) -> Key {
         self.derive(self.admin.as_bytes(), b"gossip/1 access door")
     }
@@ -84,7 +85,7 @@ impl Realm {
         Key::new(&bytes)
     }
 
-    /// Encrypts the cluster key for a [`EphemeralKey`]. Returns `None` if the public key is invalid.
+    /// Encrypts the cluster key for an [`EphemeralKey`]. Returns `None` if the public key is invalid.
     pub(super) fn wrap(&self, key: &Secret, public: &[u8; 32], rng: &mut ChaCha20Rng) -> Option<WrappedKey> {
         let public = <Kem as hpke::Kem>::PublicKey::from_bytes(public).ok()?;
         let sealed = hpke::single_shot_seal_with_rng::<Aead, Kdf, Kem>(

@@ -121,8 +121,8 @@ impl<P: Peer> Access<P> {
         self.exchange.ask = Some(message);
     }
 
-    /// Asks every contact that a starting node has not asked yet. Joins are staggered, so the first contact would
-    /// otherwise decide alone which key the node uses.
+    /// Sends a key request to every contact that a starting node has not queried yet. Joins are staggered, so the first
+    /// contact's response alone would otherwise determine which key the node uses.
     pub(crate) fn ask_at_startup<'a>(&mut self, now: Instant, contacts: impl Iterator<Item = &'a P>)
     where
         P: 'a,
@@ -155,8 +155,8 @@ impl<P: Peer> Access<P> {
         self.exchange.outbox.remove(at).map(|(to, _, packet)| (to, packet))
     }
 
-    /// Returns `None` if the packet cannot be decrypted or is invalid. A packet from an outsider costs at most three
-    /// decryption attempts.
+    /// Handles a packet of the access protocol. Returns `None` if it cannot be decrypted or is invalid. A packet from
+    /// an outsider costs at most three decryption attempts.
     pub(crate) fn handle_packet(&mut self, context: &PacketContext<'_, P>, packet: &mut [u8]) -> Option<Effect> {
         if let Some(message) = open_packet(&self.handshake_key, packet) {
             return match Message::decode(message)? {
@@ -196,7 +196,8 @@ impl<P: Peer> Access<P> {
         let answer = if ask.held == head.key {
             Answer::Same
         } else if let Err(refusal) = grant.list.check_member(&ask.card.entry, unix_seconds(context.unix_ms)) {
-            // A refusal stops the requester from using its key, which only a successor of its list may demand.
+            // A refusal stops the requester from using its key, so refuse only if this node's list may be a successor
+            // of the requester's list.
             let is_successor = ask.held == KeyHash::default() || grant.list.may_retire(&ask.held);
             if is_successor { Answer::Refuse(head, refusal) } else { Answer::Same }
         } else {
@@ -273,7 +274,8 @@ impl<P: Peer> Access<P> {
         if let Phase::Starting(until) = self.phase {
             let requests = &self.exchange.requests;
             let is_answered = !requests.is_empty() && requests.iter().all(|request| request.is_answered);
-            // A contact that has not been asked yet may have a newer list, or may grant what another has refused.
+            // A contact that has not been asked yet may have a newer list, or may provide the key that another contact
+            // has refused.
             if until <= now || is_answered && !self.is_resolving && self.refusal.is_none() {
                 self.phase = Phase::Waiting;
             }

@@ -35,7 +35,8 @@ pub(super) struct Fetch<P> {
 }
 
 impl<P: Clone + PartialEq> Fetch<P> {
-    /// The caller must have verified the header's signature, because this allocates the length that the header states.
+    /// Starts a download. The caller must have verified the header's signature, because this allocates the length that
+    /// the header states.
     pub(super) fn new(realm: &Realm, now: Instant, head: Head, key: Secret) -> Self {
         let len = head.body_len as usize;
         let pieces = len.div_ceil(PIECE_LEN);
@@ -98,7 +99,7 @@ impl<P: Clone + PartialEq> Fetch<P> {
         self.missing == 0
     }
 
-    /// Returns `None` if the assembled body does not match the header.
+    /// Completes the download. Returns `None` if the assembled body does not match the header.
     pub(super) fn finish(self) -> Option<Grant> {
         Some(Grant { list: List::new(self.head, self.bytes)?, key: self.key })
     }

@@ -124,7 +124,8 @@ impl List {
         Self { head, body, bytes }
     }
 
-    /// Returns `None` if the bytes do not match the header. The caller must verify the header's signature.
+    /// Decodes a list from its header and body. Returns `None` if the bytes do not match the header. The caller must
+    /// verify the header's signature.
     pub(super) fn new(head: Head, bytes: Vec<u8>) -> Option<Self> {
         let body = (hash(&[&bytes]) == head.body).then(|| Body::read(&mut Cursor::new(&bytes)))??;
         Some(Self { head, body, bytes })
@@ -149,7 +150,8 @@ impl List {
         self.head.key == *key || self.body.retired.contains(key)
     }
 
-    /// Whether this list may have retired a key. After many changes it has forgotten the oldest keys.
+    /// Whether this list may have retired a key. The result can be uncertain, because a list omits the oldest retired
+    /// keys after many changes.
     pub(super) fn may_retire(&self, key: &KeyHash) -> bool {
         self.body.retired.contains(key) || self.body.retired.len() >= MAX_HISTORY
     }

@@ -33,7 +33,7 @@ pub(super) struct Ask {
     pub(super) held: KeyHash,
     pub(super) ephemeral: [u8; 32],
     pub(super) card: Card,
-    /// Made with the access key that the card certifies.
+    /// The request's signature, made with the access key that the card certifies.
     pub(super) signature: Signature,
 }
 

@@ -4,7 +4,8 @@
 //! been expelled. The node is then *rejected*: it neither uses nor shares a key until it obtains a list that is at
 //! least as new. Peers that still have its key prove nothing, because they may have been expelled too.
 //!
-//! The admin signs the header of the refusing list, but not the refusal. Two kinds of refusal therefore reject nobody:
+//! The admin signs the header of the refusing list, but not the refusal. Two kinds of refusal therefore do not cause a
+//! rejection:
 //!
 //! - One that depends on the sender's clock, unless this node's clock agrees.
 //! - One by a *rival* list, which was made concurrently and does not retire this node's key. A header does not name
@@ -34,7 +35,7 @@ impl<P: Peer> Access<P> {
             return;
         }
         if !self.is_conclusive(&head, refusal, unix_seconds(context.unix_ms)) {
-            // Report it, unless that would hide the reason for a rejection.
+            // Report the refusal, unless it would replace the reason for an existing rejection.
             if self.rejection.is_none() || self.refusal.is_none() {
                 self.refusal = Some(refusal);
             }
@@ -69,15 +70,17 @@ impl<P: Peer> Access<P> {
         }
     }
 
-    /// Clears the refusal after this node has obtained `list`, unless that is older than the refusing list.
+    /// Clears the refusal after this node has obtained `list`, unless `list` is older than the refusing list.
     ///
-    /// A rival leaves the node with its previous key, so it helps only if it shows that the refusing list is a rival too.
+    /// A rival list does not change the node's key, so it clears the refusal only if it shows that the refusing list is
+    /// also a rival.
     pub(super) fn review_refusal(&mut self, list: &List, is_rival: bool) {
         let lifted = self
             .rejection
             .take_if(|it| if is_rival { list.covers(&it.head) } else { list.head.number >= it.head.number });
 
-        // If `list` was made concurrently with the refusing list, merging them will expel this node. Keep reporting that.
+        // If `list` was made concurrently with the refusing list, merging them will expel this node. Keep reporting the
+        // refusal in that case.
         let is_still_refused = self.has_started() && lifted.is_some_and(|it| !list.covers(&it.head));
         if self.rejection.is_none() && !is_still_refused {
             self.refusal = None;

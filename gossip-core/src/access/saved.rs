@@ -37,7 +37,7 @@ pub(super) fn encode<'a>(records: impl Iterator<Item = &'a Record>) -> Zeroizing
     Zeroizing::new([&[MAGIC, &hash(&content)][..], &content].concat().concat())
 }
 
-/// Empty input means that this is the first start.
+/// Decodes the saved records. Empty input means that this is the first start.
 pub(super) fn decode(saved: &[u8]) -> Result<Vec<Record>, AccessError> {
     if saved.is_empty() {
         return Ok(Vec::new());

@@ -84,7 +84,7 @@ pub(crate) struct Access<P> {
 }
 
 impl<P: Peer> Access<P> {
-    /// Set `is_running` if the node is already part of a cluster.
+    /// Creates the state from an invite and any saved state. Set `is_running` if the node is already part of a cluster.
     pub(crate) fn new(
         now: Instant,
         me: NodeId,
@@ -247,7 +247,8 @@ impl<P: Peer> Access<P> {
         })
     }
 
-    /// Returns `None` until the node has a list, so that a wrong invite never overwrites the saved state.
+    /// Encodes the state to persist. Returns `None` until the node has a list, so that a wrong invite never overwrites
+    /// the saved state.
     pub(crate) fn save(&self) -> Option<Zeroizing<Vec<u8>>> {
         let (grant, _) = self.held.as_ref()?;
         let own = Record { realm: self.realm.digest(), secret: self.secret.clone(), grant: grant.clone() };

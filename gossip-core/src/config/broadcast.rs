@@ -102,8 +102,8 @@ pub struct BroadcastConfig {
     /// ones: at least 64 KiB, default 64 MiB. A single payload may use up to half of it.
     ///
     /// At the limit, payloads that have not been requested recently are evicted. If there are none, downloads are
-    /// deferred and the node's own large payloads are rejected. Its own are also rejected once they use seven eighths
-    /// of the limit. One download can always proceed, even if it exceeds the limit.
+    /// deferred and the node's own large payloads are rejected. The node's own payloads are also rejected once they use
+    /// seven eighths of the limit. One download can always proceed, even if it exceeds the limit.
     pub bulk_bytes: usize,
     /// Backpressure threshold: the application's messages are rejected as busy while more than this many bytes are
     /// queued for any one neighbour. Messages from other members are still forwarded. At least 16 KiB, default 1 MiB,

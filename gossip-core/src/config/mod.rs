@@ -45,7 +45,7 @@ pub struct Config {
     pub cluster: String,
     /// Rate limit for outgoing traffic on both lanes, in bytes per second averaged over one second. `0` means no limit.
     ///
-    /// Probes, acks and suspicions have the highest priority, and only they are sent while less than half a second's
+    /// Probes, acks and suspicions have the highest priority, and nothing else is sent while less than half a second's
     /// allowance remains. Next come membership updates, table digests, and then the other protocols. A full queue drops
     /// its lowest-priority packets first. [`crate::Stats::pauses`] counts the delays, and
     /// [`crate::Stats::dropped_intents`] the drops.
@@ -55,8 +55,8 @@ pub struct Config {
     /// new events of that kind are dropped, and [`crate::Event::Lagged`] reports how many.
     ///
     /// An application that drains the queue at least every two seconds receives bursts without loss. Publishers of
-    /// broadcast messages are also subject to backpressure while the application keeps reading. In both cases a kind
-    /// may exceed the limit, up to 16 times `broadcast.history_bytes`.
+    /// broadcast messages are also subject to backpressure while the application keeps reading. In both cases the
+    /// events of one kind may exceed the limit, up to 16 times `broadcast.history_bytes`.
     pub max_events: usize,
     /// Packet sizes.
     pub transport: TransportConfig,

@@ -1,7 +1,8 @@
 //! A bounded FIFO queue of events for one reader, used by both the node and its drivers' subscriptions.
 //!
 //! Each [`Kind`] of event has its own quota, so a flood of one kind cannot displace another. A reader that drained the
-//! queue recently is *prompt*. It could not have read any faster, so the queue buffers an entire burst for it.
+//! queue recently is *prompt*. The queue buffers an entire burst for a prompt reader, because the backlog is not caused
+//! by slow reading.
 
 mod kind;
 
@@ -19,7 +20,7 @@ use crate::unread::{Arrears, Unread};
 
 /// A reader counts as prompt until its queue has been non-empty for this long.
 const BURST_TIME: Duration = Duration::from_secs(2);
-/// Burst capacity, as a number of publishers' full flow control windows.
+/// Burst capacity, as a multiple of one publisher's flow control window.
 const MAX_WINDOWS: usize = 16;
 
 /// The limits of a queue.

@@ -37,18 +37,18 @@ const MAX_AHEAD: usize = 16;
 /// This node's view of replication progress across the cluster.
 #[derive(Debug)]
 pub(crate) struct MonitorState {
-    /// Fingerprint of the key-value store, and the number of writes that this node had seen then.
+    /// The key-value store's fingerprint when its writes were last counted, and the resulting count.
     seen: (u64, u64),
     /// Number of writes seen at the last checks, the oldest first.
     former: [u64; DETECTION_CHECKS],
-    /// Number of writes that a member is assumed to have when it is found silent. It advances only after
+    /// Number of writes that a member is assumed to have when it is found to be unresponsive. It advances only after
     /// [`DETECTION_CHECKS`] checks without a sign of failure, because detecting every member behind a partition can
     /// take much longer than that.
     replicated: u64,
     /// Number of consecutive checks without a sign of failure.
     healthy_checks: usize,
     checked: Instant,
-    /// Until when probes carry this node's progress.
+    /// The time until which probes carry this node's progress.
     active_until: Instant,
     /// Write counts reported by other members that exceed this node's, in ascending order, each with its arrival time.
     ahead: VecDeque<(Instant, u64)>,
@@ -73,8 +73,9 @@ struct Silent {
     seen: u64,
     /// When this node first noticed a write that the member may be missing.
     lagging_since: Option<Instant>,
-    /// The member is reported once, when this node has seen more writes than this. Doubts about earlier writes stay
-    /// local: this node may be the isolated one, and would spread false reports when the partition heals.
+    /// The member is reported once, when this node has seen more writes than this. Earlier writes that it may be
+    /// missing are not reported to others, because this node may itself be isolated and would then spread false reports
+    /// when the partition heals.
     report_above: Option<u64>,
 }
 

@@ -24,7 +24,8 @@ use crate::time::Instant;
 const FANOUT: usize = 4;
 /// Maximum number of pings per call of [`Node::members_without_key`].
 const MAX_PINGS: usize = 32;
-/// Interval at which the node checks that its card is published, or requests the key if it cannot use one.
+/// Interval at which the node checks that its card (member certificate) is published, or requests the cluster key if it
+/// has no usable one.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 const CARD_RENEWAL: Duration = Duration::from_secs(24 * 3600);
 
@@ -64,7 +65,8 @@ impl<P: Peer> Node<P> {
         let is_renewed = self.access.as_mut().map_or(Ok(false), |access| access.state.renew_invite(invite))?;
         if !is_renewed {
             let seed = core::array::from_fn(|_| self.shared.rng.u32() as u8);
-            // A running node keeps its key until the new admin's arrives, but a suspended node must not resume with it.
+            // A running node keeps its key until the new admin's key arrives. A suspended node must not resume with its
+            // old key.
             let is_running = self.seal.is_some() && self.shared.table.len() > 1 && !self.is_suspended();
             let mut state = Access::new(self.shared.now, self.shared.me.id, invite, saved, seed, is_running)?;
             if state.has_key() || !is_running {
@@ -100,7 +102,8 @@ impl<P: Peer> Node<P> {
         self.access.as_ref().is_some_and(|access| access.state.is_suspended())
     }
 
-    /// Keeps a starting node from trusting the first contacts to respond while the names of others are being resolved.
+    /// Sets whether the host names of some contacts are still being resolved. If so, a starting node does not rely on
+    /// the first contacts that respond.
     pub(crate) fn set_resolving_contacts(&mut self, is_resolving: bool) {
         if let Some(access) = &mut self.access {
             access.state.is_resolving = is_resolving;
@@ -215,8 +218,8 @@ impl<P: Peer> Node<P> {
         true
     }
 
-    /// Sends the expelled members a key request. They ask for the unknown key in return and are refused, which suspends
-    /// them right away instead of at their next probe.
+    /// Sends the expelled members a key request. This prompts them to request the new key, and the refusal suspends
+    /// them immediately instead of at their next probe.
     fn notify_expelled(&mut self) {
         let table = &self.shared.table;
         let rows = self.expelled().iter().filter_map(|member| table.find(member.id));

@@ -63,8 +63,8 @@ enum KvHandler {
 
 /// Returns the handler for a tag, and the minimum trust at which it is called.
 ///
-/// A handler may apply stricter checks that depend on its state or on the section's content. The comments name those
-/// that concern the sender.
+/// A handler may apply stricter checks that depend on its state or on the section's content. The comments below mention
+/// the checks that concern the sender.
 #[inline]
 const fn lookup(tag: u8) -> (Handler, Trust) {
     use Handler::*;
@@ -154,7 +154,7 @@ impl<P: Peer> Node<P> {
     ) {
         let (handler, required) = lookup(section.tag);
         if trust < required {
-            // The counter is for senders that have not joined, and not for members at an unexpected address.
+            // Count only senders that have not joined, not members at an unexpected address.
             self.shared.stats.ignored_sections += u64::from(trust < Trust::Admitted);
             return;
         }

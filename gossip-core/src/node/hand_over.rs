@@ -96,12 +96,14 @@ impl<P: Peer> Node<P> {
         self.continue_hand_over(now);
     }
 
-    /// Like [`Node::hand_over`], for a node that keeps running. It retries until `deadline` even if the node is alone,
-    /// and ends then. If the node starts to leave meanwhile, the leave's hand-over retries in the same way.
+    /// Like [`Node::hand_over`], for a node that keeps running. The hand-over retries even if the node has no peers,
+    /// and ends at `deadline` at the latest. If the node starts to leave in the meantime, the hand-over for leaving
+    /// retries in the same way.
     #[doc(hidden)]
     pub fn flush(&mut self, now: Instant, deadline: Instant) {
         if !self.membership.accepts_commands() {
-            // A leave has its own hand-over. A node that was replaced has none, and only counts what is unconfirmed.
+            // A leaving node already has a hand-over. A node that another process has replaced does not, so it only
+            // counts the unconfirmed data.
             if self.hand_over.as_ref().is_none_or(|previous| previous.is_flush) {
                 self.begin_hand_over(now).round_at = None;
             }
@@ -138,8 +140,8 @@ impl<P: Peer> Node<P> {
         self.hand_over.as_ref().is_some_and(|hand_over| hand_over.round_at.is_some())
     }
 
-    /// Returns what no other member has confirmed, out of the data covered by the last [`Node::hand_over`] or
-    /// [`Node::leave`].
+    /// Returns how many of the writes and messages covered by the last [`Node::hand_over`] or [`Node::leave`] have not
+    /// been confirmed by any other member.
     pub fn unconfirmed(&self) -> Unconfirmed {
         let mut unconfirmed = Unconfirmed::default();
         #[cfg(feature = "kv")]
@@ -205,7 +207,7 @@ impl<P: Peer> Node<P> {
         let config = &self.shared.config.membership;
 
         let is_done = if is_confirmed {
-            // A dead or slow target does not delay the node, because it gets writes and small messages from the others.
+            // Do not wait long for a dead or slow target, which can get writes and small messages from other members.
             now >= hand_over.progress_at + config.probe_timeout
                 || hand_over.targets.live(table).all(|(target, _)| hand_over.is_held_by(target))
         } else if now < hand_over.retry_until {

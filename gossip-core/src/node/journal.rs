@@ -92,8 +92,8 @@ impl<P: Peer> Node<P> {
     /// With this record, a restarted node lists members that do not return as down, and reports the messages that it
     /// has missed. Without it, the node knows only the members' addresses.
     ///
-    /// Whenever it changes, append it after a record from [`Self::take_changes`]. Snapshots do not include it, so
-    /// append it again before truncating the journal.
+    /// Whenever this record changes, append it after a record from [`Self::take_changes`]. Snapshots do not include it,
+    /// so append it again before truncating the journal.
     #[doc(hidden)]
     pub fn member_record(&mut self, now: Instant) -> Vec<u8> {
         let mut out = [MAGIC, &[0; MEMBER_RECORD_ZEROS][..], MEMBER_RECORD_TAG].concat();

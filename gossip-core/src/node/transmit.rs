@@ -141,7 +141,8 @@ impl<P: Peer> Node<P> {
             if let Some(transmit) = self.poll_access(lane, buf) {
                 return Some(transmit);
             }
-            // A slow event loop looks like queueing delay, and a rate limit would delay its acks by whole iterations.
+            // Apply the uplink's rate limit only if the event loop is fast. A slow loop looks like queueing delay, and
+            // the limit would delay acks by whole iterations of the loop.
             let is_loop_fast = self.shared.table.paths.own_delay.turns.pace().is_zero();
             self.shared.pacing.limit(self.shared.uplink.limit(self.shared.now).filter(|_| is_loop_fast));
             if !self.shared.pacing.allows(self.shared.now) {
@@ -274,7 +275,7 @@ impl<P: Peer> Node<P> {
             return Some((to, Purpose::Broadcast(intent)));
         }
 
-        // All other packets wait in this node while the uplink is busy. In the uplink's queue they would delay pings.
+        // Hold back all other packets while the uplink is busy, because they would delay pings in its queue.
         let is_blocked = if lane == Lane::Datagram { self.is_uplink_full() } else { self.relay.has_fragment_backlog() };
         if is_blocked {
             return None;
@@ -402,8 +403,9 @@ impl<P: Peer> Node<P> {
     fn short_name_for(&self, receiver: Option<MemberIndex>, purpose: &Purpose, limit: usize) -> Option<u32> {
         let Shared { table, me, .. } = &self.shared;
         let is_short = if matches!(purpose, Purpose::Membership(membership::Intent::WhoAreYou)) {
-            // The receiver may not know this node either, so prefer the full identity. But a bare ping is too short to
-            // allow such a response, and its sender would mistake silence for a failure.
+            // The receiver may not know this node either, so prefer the full identity. Fall back to the short name if
+            // the response would otherwise exceed the limit, as it does for a bare ping. Not responding at all would
+            // look like a failure.
             limit < full_who_are_you_len(*me)
         } else {
             receiver.is_some_and(|row| table.row(row).knows_me())
@@ -495,8 +497,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Fills the rest of a packet. A ping or ack first gets the fingerprints of the protocols. Then the key-value
-    /// store's gossip may take half of the free bytes, or all of them if no membership updates wait. Membership updates
-    /// take the rest.
+    /// store's gossip may use half of the free bytes, or all of them if no membership updates are queued. Membership
+    /// updates take the rest.
     fn fill_with_gossip(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
         let cx = &mut self.shared.cx(now);
         if self.membership.may_be_down(cx.table, row) {

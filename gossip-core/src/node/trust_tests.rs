@@ -1,5 +1,5 @@
-//! Tests of the trust that encryption gives a packet. They pass in each [`Proof`] directly, because producing it would
-//! take a forged or replayed ciphertext. `tests/hostile/trust.rs` covers unencrypted packets.
+//! Tests the trust levels of encrypted packets. The tests construct each [`Proof`] directly, because obtaining it from
+//! a packet would require a forged or replayed ciphertext. `tests/hostile/trust.rs` covers unencrypted packets.
 
 use alloc::format;
 use alloc::vec::Vec;

@@ -27,8 +27,8 @@ pub(crate) enum Proof {
     /// Like `Fresh`, and only the claimed sender could have produced the packet.
     #[cfg(feature = "identities")]
     Own,
-    /// Any member could have produced the packet, although its claimed sender has a key pair. Little besides its signed
-    /// content is trusted.
+    /// Any member could have produced the packet, although its claimed sender has a key pair. Apart from its signed
+    /// content, very little of the packet is trusted.
     #[cfg(feature = "identities")]
     Shared,
     /// A member produced the packet, but possibly long ago or for another node. It may only trigger a response.
@@ -194,7 +194,7 @@ impl<P: Peer> Seal<P> {
             return opened.ok_or(PacketError::Unopened.into());
         }
         let Some(row) = row else {
-            // Only a packet that decrypts comes from a member, so only then is the sender asked for its full identity.
+            // Request the sender's full identity only if the packet decrypts, which proves that a member produced it.
             let mut epochs = [Some(epochs.current), epochs.previous].into_iter().flatten();
             if !epochs.any(|epoch| packet.opens(self.own.name(epoch), 0, bytes)) {
                 return Err(PacketError::Unopened.into());

@@ -62,7 +62,7 @@ impl KeyId {
     pub(super) const UNSEALED: u8 = 0;
 
     pub(super) fn new(derived: u16) -> Self {
-        // Keep keys from colliding with the mark of `unsealed`.
+        // Ensure that a key's mark never equals the mark of `unsealed`.
         Self(if derived < 0x100 { derived | 0x100 } else { derived })
     }
 

@@ -1,10 +1,10 @@
 //! Packet encryption and authentication (*sealing*). Members share a [`Keyring`], without which nobody can read or
 //! forge a packet, or get a response.
 //!
-//! Each packet is addressed to one generation (incarnation) of one member and carries a sequence number, so it cannot
-//! be replayed to that member, even after a restart, or to anyone else. The exception is a request to a node that may
-//! have restarted, which is unaddressed: it gets a response, but changes no state. The scheme needs no random numbers,
-//! sessions or persistent state.
+//! Each packet is addressed to one generation (process lifetime) of one member and carries a sequence number, so it
+//! cannot be replayed to that member, even after a restart, or to anyone else. The exception is a request to a node
+//! that may have restarted, which is unaddressed: it gets a response, but changes no state. The scheme needs no random
+//! numbers, sessions or persistent state.
 //!
 //! ```text
 //! keyring   the key file
@@ -88,7 +88,7 @@ pub(crate) struct Seal<P> {
     turns: usize,
     /// When this node last responded to an undecryptable packet.
     answered: Option<Instant>,
-    /// Whether the next `WHO_ARE_YOU` is such a response.
+    /// Whether the next `WHO_ARE_YOU` responds to an undecryptable packet.
     answers: bool,
     /// When an unknown key was last reported.
     reported: Option<Instant>,
@@ -217,8 +217,9 @@ impl Pairs {
         &mut self.list[at]
     }
 
-    /// Makes new pairs start above `number`, up to a cap, because their receivers expect an upper half of 0. Any member
-    /// can inflate the sequence numbers of its own pair, and that must not cut this node off from the others.
+    /// Makes the sequence numbers of new pairs start above `number`. The start is capped, because a new receiver
+    /// expects the upper 32 bits to be 0. Without the cap, a member that inflates the sequence numbers of its own pair
+    /// could cut this node off from the others.
     fn begin_after(&mut self, number: u64) {
         self.sent = self.sent.max(number.min(1 << 30));
     }

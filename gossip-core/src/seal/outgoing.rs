@@ -44,7 +44,7 @@ pub(crate) struct SealPlan {
     asks_who: bool,
     /// Whether the receiver is a live member.
     is_member: bool,
-    /// The receiver, if the packet is encrypted with their pairwise key.
+    /// The receiver, if the packet is encrypted with the pairwise key shared with it.
     #[cfg(feature = "identities")]
     pair: Option<MemberIndex>,
     /// Whether to add a `PAIR` section, which asks the receiver to use the pairwise key.
@@ -195,8 +195,8 @@ impl<P: Peer> Seal<P> {
         else {
             return;
         };
-        // A packet with a full identity includes the upper half. Otherwise, the receiver infers it from earlier
-        // packets.
+        // A packet with a full identity includes the upper half of the sequence number. Otherwise, the receiver infers
+        // it from earlier packets.
         let follows = header[0] & FLAG_FULL == 0 && plan.to.is_some();
         let high = if follows { (plan.number >> 32) as u32 } else { 0 };
         let binding = Binding::new(self.label, *header, high, lane, plan.to.as_ref());

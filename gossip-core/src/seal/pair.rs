@@ -100,7 +100,7 @@ pub(super) struct Pair {
     /// Whether a packet encrypted with the pairwise key has arrived.
     #[cfg(feature = "identities")]
     pub(super) proved: bool,
-    /// Number of pings sent with the pairwise key since the last such packet.
+    /// Number of pings sent with the pairwise key since a packet encrypted with that key last arrived.
     #[cfg(feature = "identities")]
     pub(super) unanswered_pings: u8,
 }
@@ -162,8 +162,8 @@ impl Pair {
         due
     }
 
-    /// Continues above `received`, the highest sequence number that the member has seen. This is needed if this node
-    /// was rolled back to an earlier state.
+    /// Advances the outgoing sequence number past `received`, the highest one that the member has seen. This is needed
+    /// if this node was rolled back to an earlier state.
     pub(super) fn skip_to(&mut self, received: u64) {
         self.sent = self.sent.max(received.min(self.sent.saturating_add(MAX_JUMP)));
     }

@@ -66,9 +66,9 @@ fn count(reader: &mut Reader<'_>, max: usize) -> Result<usize, DecodeError> {
     Some(usize::from(reader.u8()?)).filter(|count| *count <= max).ok_or(DecodeError::OutOfRange)
 }
 
-/// Encoding: whether any value is missing from the key-value store (1 byte), the age of the oldest value as a Unix time
-/// in milliseconds (varint), the number of top values (1 byte), each top value with its member's id, the lowest value
-/// (omitted if there are no values), and the hashes.
+/// Encoding: whether any value is missing from the key-value store (1 byte), the timestamp of the oldest value as a
+/// Unix time in milliseconds (varint), the number of top values (1 byte), each top value with its member's id, the
+/// lowest value (omitted if there are no values), and the hashes.
 impl Item<'_> for Extremes {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (is_new, since) = (reader.flag()?, reader.varint()?);

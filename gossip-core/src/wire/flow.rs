@@ -12,7 +12,7 @@ pub const MAX_WANTED_BYTES: usize = 128;
 pub struct Question {
     /// A token that the report echoes.
     pub token: u64,
-    /// Messages after this sequence number are intended for the receiver, and it has not confirmed them.
+    /// The receiver should get the messages after this sequence number, but has not confirmed them yet.
     pub confirmed: u64,
     /// The sender still retains the messages after this sequence number for the receiver.
     pub released: u64,
@@ -26,7 +26,7 @@ pub struct Question {
 pub struct Report<'a> {
     /// The token from the query.
     pub token: u64,
-    /// The sender needs no retained message up to this sequence number.
+    /// The sender no longer needs any of the retained messages up to this sequence number.
     pub received: u64,
     /// The backlog of the sender's slowest reader, in messages from all origins.
     pub unread: u64,

@@ -132,8 +132,8 @@ pub enum State<'a> {
     },
     /// Flags 4: the write deleted the key. As with flags 0, all earlier writes came from the same writer.
     Deleted,
-    /// Flags 8: the sender has seen the write, but neither it nor the same writer's earlier writes have any remaining
-    /// effect.
+    /// Flags 8: the sender has seen the write, but it no longer has any effect, and neither do the same writer's
+    /// earlier writes.
     Gone,
     /// Flags 12: the key's full state or a delta, length-prefixed, which includes the write. The bytes are not
     /// validated.
@@ -284,8 +284,8 @@ pub struct ContextPage<'a> {
     pub after: Option<Identity>,
     /// Whether the range ends at the last listed writer. Otherwise it has no upper bound.
     pub cut: bool,
-    /// Whether this page responds to one that revealed writes which the sender is missing. The receiver does not send
-    /// another page in return.
+    /// Whether this page is a reply, sent because the receiver's page listed writes that the sender is missing. The
+    /// receiver does not send another page in return.
     pub reply: bool,
     /// The writers in ascending order. The decoder does not verify the order, because only the receiver can resolve a
     /// sender's short name to an id. An incorrect order only makes the response longer.

@@ -159,7 +159,7 @@ pub mod tag {
     pub const MESSAGE_RECENT: u8 = 30;
     /// A query whether a member has certain messages, or its response: [`super::broadcast::Receipt`].
     pub const MESSAGE_RECEIPT: u8 = 31;
-    /// New entries of the key-value map: [`super::kv::Entry`]s.
+    /// New entries of the key-value store: [`super::kv::Entry`]s.
     pub const KV_ENTRIES: u8 = 32;
     /// An 8-byte fingerprint of the sender's entries and of the versions that it has seen.
     pub const KV_SUMMARY: u8 = 33;

@@ -1,4 +1,4 @@
-//! Which refusals stop a node from using its key, and what lifts them.
+//! Tests which refusals stop a node from using its key, and what clears them.
 
 use super::super::exchange::MAX_PENDING;
 use super::super::list::Head;
@@ -44,7 +44,7 @@ fn suspended_node_shares_neither_key_nor_list() {
 fn only_the_newer_list_lifts_a_suspension() {
     let (mut a, mut x) = cluster_and_suspended();
     x.renew_invite(&invite(&a, 1, None)).unwrap();
-    // This member has the address of `a`, as if that had lost its disk.
+    // This member has the address of `a`, as if `a` had lost its disk.
     talk(&mut x, &mut running("stale", &founding()));
     assert!(x.is_suspended());
 
