@@ -16,7 +16,7 @@ const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Interval at which a node renews contributions that have not changed.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(8 * 3600);
 
-/// Changes this node's contributions, from [`Node::aggregates_mut`].
+/// Write access to this node's contributions, returned by [`Node::aggregates_mut`].
 #[derive(Debug)]
 pub struct AggregatesMut<'a, P: Peer> {
     node: &'a mut Node<P>,
@@ -28,11 +28,11 @@ impl<'a, P: Peer> AggregatesMut<'a, P> {
         Self { node, now }
     }
 
-    /// Contributes a value, replacing this node's previous one. It remains until you withdraw it, and survives a
-    /// restart from a snapshot.
+    /// Contributes a value, replacing this node's previous one. The contribution remains until you withdraw it, and
+    /// survives a restart from a snapshot.
     ///
     /// Each call replicates one write to all members. In clusters larger than `kv.exact_aggregates`, updates to a
-    /// number spread by pairwise averaging instead.
+    /// numeric value are propagated by pairwise averaging instead.
     ///
     /// # Errors
     /// See [`AggregateError`].
@@ -121,7 +121,7 @@ pub(crate) fn write_newer<P: Peer>(node: &mut Node<P>, now: Instant, numbers: &[
     for (name, number) in numbers {
         let Ok(bytes) = Contribution::Number(*number).encode() else { continue };
         let options = WriteOptions { expires: Some(LIFETIME), expect: None };
-        // If the write fails, the number continues to be averaged and is retried later.
+        // If the write fails, the number is still included in the averaging, and the write is retried later.
         if node.kv_mut(now).set_with(own, [PREFIX, name].concat().as_bytes(), &bytes, &options).is_ok() {
             node.averages_mut().remove_deferred(name);
         }

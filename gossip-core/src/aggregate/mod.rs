@@ -98,7 +98,7 @@ pub struct Quality {
     pub oldest: Duration,
 }
 
-/// Read access to the aggregates, from [`Node::aggregates`]. Cheap to create.
+/// Read access to the aggregates, returned by [`Node::aggregates`]. It is cheap to create.
 #[derive(Clone, Copy, Debug)]
 pub struct Aggregates<'a, P: Peer> {
     node: &'a Node<P>,

@@ -33,16 +33,16 @@ pub enum KvError {
         /// The maximum number of writers.
         max: usize,
     },
-    /// This node has run out of versions, because the highest possible one has been used or another member claims that
-    /// it has.
+    /// This node has run out of versions: either it has used the highest possible version, or another member claims
+    /// that it has.
     Exhausted,
     /// The key does not satisfy the precondition of a conditional write.
     Changed {
         /// The version of the key's latest write, or `None` if the key does not exist.
         found: Option<Version>,
     },
-    /// When all members have key pairs, a key that a member owns can only hold a plain value, because counters, sets
-    /// and maps cannot be signed.
+    /// The write would put a counter, set or map in a member-owned key. When all members have key pairs, such keys must
+    /// be signed, and only plain values can be signed.
     OnlyPlain,
     /// The write would nest maps more than eight levels deep.
     TooDeep,

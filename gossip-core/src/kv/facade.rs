@@ -283,8 +283,8 @@ impl<'a> Kv<'a> {
     }
 
     /// Returns the number of deleted keys that still count against the store's limits, because they record the
-    /// per-writer totals of a counter or sketch. Such a key becomes a tombstone once no member can continue counting
-    /// from those totals.
+    /// per-writer totals of a counter or sketch. Such a key becomes a tombstone once it is certain that no member will
+    /// add to the deleted totals.
     pub fn deleted_counters(&self) -> usize {
         self.store.deleted_counters()
     }

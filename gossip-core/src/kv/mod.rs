@@ -151,11 +151,11 @@ pub(crate) struct KvState<P> {
     pub(crate) store: Store,
     /// The set of all writes that this node has seen.
     context: Context,
-    /// The keys whose TTL was reduced after a restart by the downtime, as measured by the wall clock. That clock may be
-    /// wrong, so when such a key expires on this node, it must not be deleted on other members.
+    /// The keys whose TTL was reduced after a restart to account for the downtime. The downtime is measured by the wall
+    /// clock, which may be wrong, so when such a key expires on this node, it must not be deleted on other members.
     wall_clock_expiries: BTreeSet<Key>,
-    /// The writes that this node has seen, but cannot prove were superseded. `resolver` obtains that proof from
-    /// other members.
+    /// The writes that this node has seen, but cannot prove were superseded. `resolver` requests the proof from other
+    /// members.
     doubts: Doubts,
     resolver: DoubtResolver<P>,
     /// Limits the memory used by expired entries, and schedules their removal.
@@ -182,11 +182,13 @@ pub(crate) struct KvState<P> {
     last_write: Dot<Identity>,
     /// The counter up to which at least one other member is known to have this node's writes.
     confirmed_through: u64,
-    /// The progress of catching up with another member's replica, if the application has requested that.
+    /// The progress of catching up with another member's replica, or `None` unless the application has requested a
+    /// catch-up.
     catching_up: Option<Box<CatchingUp<P>>>,
     /// Whether this node's probes announce that it is still joining, and may therefore be missing keys.
     pub(crate) is_joining: bool,
-    /// The writes that are queued for pushing to random members, if the broadcast tree is not in use.
+    /// The writes that are queued for pushing to random members (*rumours*). Used only if the broadcast tree is not in
+    /// use.
     rumours: RumourQueue,
     /// The time at which new writes are next sent, either as broadcast messages or as rumours.
     push_at: Option<Instant>,
@@ -196,8 +198,8 @@ pub(crate) struct KvState<P> {
     pull: Pull<P>,
     /// Backoff state for differences between replicas that anti-entropy has failed to reduce.
     stalemates: Stalemates,
-    /// The number of received context pages whose sender had a different fingerprint but few writes that would explain
-    /// it. A key-by-key comparison starts at regular intervals of this count.
+    /// Counts the received context pages whose sender had a different fingerprint even though neither side was missing
+    /// many writes. Every `PAGES_PER_COMPARISON` such pages, this node starts a key-by-key comparison.
     mismatched_pages: u32,
     /// The last anti-entropy response sent to each member over a stream, used to detect whether it is lost or late.
     frames_in_flight: FramesInFlight<P>,
@@ -217,7 +219,7 @@ pub(crate) struct KvState<P> {
     own: OwnKeys,
     /// The application's functions for combining concurrent values, each with the key prefix that it applies to.
     merge_functions: Vec<(Vec<u8>, Merge)>,
-    /// The write position in the on-disk journal, or `None` if the node has no journal.
+    /// The current position in the on-disk journal, or `None` if the node has no journal.
     pub(crate) tracking: Option<Box<Tracking>>,
 }
 
@@ -361,7 +363,8 @@ impl<P: Peer> KvState<P> {
         }
 
         if is_same {
-            // The sender has seen every write that this node has seen, so this also acknowledges all of them.
+            // The fingerprints match, so the sender has seen the same writes as this node. Treat that as an
+            // acknowledgement of all of them.
             self.confirmed_through = self.last_write.counter;
             if from.is_known() {
                 self.stability.record_in_sync(from.sender);
@@ -376,8 +379,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Cancels any repair that is waiting for a member that is no longer alive, because it blocks all other repairs.
-    /// Waiting for the timeout could take minutes if round-trip times were measured during a latency spike.
+    /// Cancels any repair that is waiting for a member that is no longer alive, because such a repair blocks all
+    /// others. Waiting for its timeout could take minutes if round-trip times were measured during a latency spike.
     fn cancel_departed_repairs(&mut self, cx: &Cx<'_, P>) {
         let is_gone = |addr: &P| cx.table.find_addr(addr).is_none();
         self.pull.cancel_departed(&is_gone);
@@ -387,8 +390,8 @@ impl<P: Peer> KvState<P> {
 
     /// Returns whether the backoff allows a request to a member with this fingerprint, and records the attempt if so.
     fn try_repair(&mut self, cx: &Cx<'_, P>, fingerprint: u64) -> bool {
-        // A store that has exhausted its memory budget still adds overwritten writes to its context. That does not
-        // count as progress.
+        // A store that has exhausted its memory budget still adds overwritten writes to its causal context. Ignore the
+        // context's fingerprint in that case, so that those additions do not reset the backoff.
         let is_full = cx.budget.is_set() && !self.has_capacity_for_remote(cx.budget, cx.budget.value / 2);
         let own = (if is_full { 0 } else { self.context.fingerprint() }, self.store.fingerprint_of_all());
         self.stalemates.try_repair(cx.now, own, fingerprint, cx.budget)
@@ -544,8 +547,8 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             if self.is_joining {
                 _ = packet.short_section(tag::KV_JOINING, []);
             }
-            // A fingerprint must never be sent without this marker. The fingerprint's section is longer, so it cannot
-            // fit if the marker does not.
+            // If this node has writes in doubt, its fingerprint must never be sent without the `KV_DOUBTING` marker.
+            // The fingerprint's section is the longer of the two, so it cannot fit in the packet if the marker did not.
             if self.has_doubts() {
                 _ = packet.short_section(tag::KV_DOUBTING, []);
             }

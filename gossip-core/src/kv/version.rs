@@ -70,7 +70,7 @@ impl Salts {
         Self { current: self.current.wrapping_add(1), ..self }
     }
 
-    /// Whether this process used `writer` as its identity before switching to the current one.
+    /// Whether this process used `writer` as its identity before switching to its current identity.
     pub(super) fn was(self, me: Identity, writer: Identity) -> bool {
         let salt = writer.generation as u16;
         cfg!(feature = "values")

@@ -320,7 +320,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
     }
 
     /// Checks whether [`Self::update`] would accept a change, without writing it. `ahead` is the number of versions
-    /// that this node will use for other writes first. Returns the number of versions that the change would use.
+    /// that this node will use for other writes before this one. Returns the number of versions that the change would
+    /// use.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -579,8 +580,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
                 content.delete_expired(pen, &|other| !may_be_running(&self.cx, *other));
             }
             change(content, pen);
-            // Give the retained plain value a new version. A member that misses this write treats the old version as
-            // deleted once its TTL elapses.
+            // Give the retained plain value a new version, because a member that misses this write will treat the old
+            // version as deleted once its TTL elapses.
             if expiring_value.is_some() && first_value(content) == expiring_value {
                 content.register().renew(pen);
             }
@@ -592,8 +593,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
     /// Fails if `writer` is new and the limit on writers has been reached.
     ///
-    /// Deletions and ledgers (see `retire`) eventually free writer slots. A deletion, or a write while a ledger is
-    /// pending, may therefore use half of the extra slots that other members reserve beyond the limit.
+    /// Other members accept some writers beyond this limit. A deletion, or a write while a ledger (see `retire`) is
+    /// pending, may use half of those extra slots, because deletions and ledgers eventually free writer slots.
     fn check_writer_capacity(&self, writer: Identity, is_deletion: bool) -> Result<(), KvError> {
         let max = max_writers_for_local_write(self.cx.config);
         let frees_slots = is_deletion;

@@ -43,7 +43,7 @@ impl KeyEntry {
 }
 
 /// A change to one key.
-// Exhaustive: a key either exists or does not.
+// This enum is exhaustive because a key either exists or does not.
 #[derive(Clone, Debug, PartialEq)]
 pub enum KeyUpdate {
     /// The key was created or updated.
@@ -83,7 +83,8 @@ pub struct KeyView {
     filter: Filter,
     /// For each key, a hash of the versions that the reader has seen.
     seen: BTreeMap<Name, u64>,
-    /// Keys changed since the last refresh. Each is in the store or in `seen`, which bounds the size of this set.
+    /// The keys that have changed since the last refresh. The set is bounded, because each of these keys is either in
+    /// the store or in `seen`.
     changed: BTreeSet<Name>,
     /// Whether changes may have been missed, so that a full scan is needed.
     needs_scan: bool,

@@ -9,21 +9,21 @@ use crate::identity::{Identity, NodeId};
 use crate::membership::{Member, Members, Status};
 use crate::peer::Peer;
 
-/// A member that is alive or suspect, and whose name and metadata have arrived.
+/// A member that is alive or suspected, and whose name and metadata this node has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LiveMember<P> {
     /// The member's id.
     pub id: NodeId,
-    /// Its name, if it has one.
+    /// The member's name, if it has one.
     pub name: Option<String>,
-    /// Its generation, which is higher after each restart.
+    /// The member's generation, which increases with each restart.
     pub generation: u64,
-    /// The address that it advertises.
+    /// The address that the member advertises.
     pub addr: P,
-    /// The metadata of its application. It is empty if it exceeds this node's `membership.max_metadata`.
+    /// The member's application metadata. This is empty if the metadata exceeds this node's `membership.max_metadata`.
     pub metadata: Vec<u8>,
-    /// Its zone, or empty if it has none.
+    /// The member's zone, or empty if it has none.
     pub zone: Vec<u8>,
     /// Whether this node suspects that the member has failed. It may still recover.
     pub is_suspect: bool,
@@ -53,12 +53,13 @@ impl<P: Peer> LiveMember<P> {
 }
 
 /// A change to the list of live members.
-// Exhaustive: a member is added, updated or removed, and a removal is either graceful or a failure.
+// This enum is exhaustive because a member can only be added, updated or removed, and a removal is either graceful or a
+// failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberUpdate<P> {
     /// The member was added to the list.
     Up(LiveMember<P>),
-    /// One of its fields has changed.
+    /// One of the member's fields has changed.
     Changed(LiveMember<P>),
     /// The member was declared down. Contains its last reported state.
     Down(LiveMember<P>),
@@ -86,9 +87,9 @@ pub enum MemberUpdate<P> {
 #[derive(Debug)]
 pub struct MemberView<P> {
     seen: BTreeMap<NodeId, LiveMember<P>>,
-    /// The live member in each row of the table, at the last refresh.
+    /// The live member in each row of the member table, as of the last refresh.
     rows: Vec<Option<NodeId>>,
-    /// The owner and revision of the member table at the last refresh.
+    /// The identity of the node that the member table belongs to, and the table's revision, as of the last refresh.
     revision: Option<(Identity, u64)>,
 }
 

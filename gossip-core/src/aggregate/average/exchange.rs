@@ -10,7 +10,8 @@ use gossip_collections::BTreeMap;
 use super::sums::Sums;
 use crate::identity::NodeId;
 
-/// Maximum number of partners tracked in each direction. Random selection yields about one per round.
+/// Maximum number of partners whose flows are tracked in each direction. With random partner selection, each round adds
+/// about one.
 const MAX_PARTNERS: usize = 96;
 
 /// The cumulative amount that one member has transferred to another.
@@ -27,7 +28,7 @@ pub(crate) struct Exchange {
     estimate: Sums,
     sent: BTreeMap<NodeId, Flow>,
     received: BTreeMap<NodeId, Flow>,
-    /// Relative differences between this member's mean and those of its last two partners.
+    /// The relative differences between this member's mean and the means of its last two partners.
     gaps: [f64; 2],
 }
 

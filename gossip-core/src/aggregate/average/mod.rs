@@ -40,12 +40,13 @@ const MAX_UNRESPONSIVE: usize = 8;
 const MAX_GAP: f64 = 0.02;
 /// Maximum number of aggregates that are averaged at the same time.
 const MAX_RUNS: usize = 16;
-/// Memory budget, in table rows, charged for each aggregate being averaged, which stores sums for all its partners.
+/// The memory charged for each aggregate that is being averaged, expressed as a number of member table rows. An
+/// aggregate is expensive because it stores sums for each partner.
 const ROWS_PER_RUN: usize = 256;
 /// Maximum number of queued packets. Dropped requests are retried.
 const MAX_INTENTS: usize = 512;
 
-/// A packet to send. Its content is written when it is polled.
+/// A packet that is queued for sending. It is encoded only when the driver polls for it.
 #[derive(Clone, Debug)]
 pub(crate) enum Intent {
     Request { name: String, partner: NodeId },
@@ -95,10 +96,10 @@ pub(crate) struct Averages<P> {
     period: u64,
     runs: BTreeMap<String, Run>,
     results: BTreeMap<String, Averaged>,
-    /// When the next requests are due, which happens twice per round.
+    /// When the next requests are due. Requests are sent twice per round.
     turn: Instant,
     is_half: bool,
-    /// When this node last searched the store for an unknown name.
+    /// When this node last searched the store for an aggregate name that it did not know.
     searched: Option<Instant>,
 }
 
@@ -126,7 +127,8 @@ impl<P: Peer> Averages<P> {
         self.deferred.remove(name);
     }
 
-    /// Returns the last period's result, which exists only if the store was out of date.
+    /// Returns the last period's result. There is none if the values in the store were up to date, because no averaging
+    /// took place.
     pub(crate) fn result(&self, name: &str) -> Option<&Averaged> {
         self.results.get(name)
     }
@@ -144,7 +146,7 @@ impl<P: Peer> Averages<P> {
     }
 
     /// Starts a period or round if one is due, and returns the deferred contributions to write to the store. On
-    /// average, `kv.exact_aggregates` members write in each period.
+    /// average, `kv.exact_aggregates` members write their contributions in each period.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>) -> Vec<(String, f64)> {
         let interval = cx.config.membership.probe_interval;
         let period = cx.unix_ms() / (interval.as_millis().max(1) as u64 * ROUNDS);

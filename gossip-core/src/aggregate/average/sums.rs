@@ -4,7 +4,8 @@ use alloc::vec::Vec;
 
 use crate::aggregate::numbers::square_root;
 
-/// Maximum number of buckets. With more, neighbouring ones are merged, and quantiles become less precise.
+/// Maximum number of histogram buckets. Beyond this, neighbouring buckets are merged, and quantiles become less
+/// precise.
 pub(crate) const MAX_BUCKETS: usize = 96;
 /// Number of low bits of an `f64` that bucketing ignores, leaving the sign, the exponent and four mantissa bits.
 const IGNORED_BITS: u32 = 48;
@@ -16,7 +17,7 @@ pub struct Sums {
     pub totals: [f64; 3],
     /// Buckets with their counts, ascending.
     pub buckets: Vec<(i16, f64)>,
-    /// How often neighbouring buckets were merged.
+    /// The number of times that neighbouring buckets have been merged.
     pub merges: u8,
 }
 

@@ -40,7 +40,7 @@ impl From<&[u8]> for Blob {
     }
 }
 
-/// Takes over a buffer of 1 KiB or more without copying, and copies a shorter one.
+/// Takes ownership of a buffer of 1 KiB or more without copying it. A shorter buffer is copied.
 impl From<Bytes> for Blob {
     fn from(bytes: Bytes) -> Self {
         if bytes.len() < MIN_ZERO_COPY_LEN { Self::from(&*bytes) } else { Self(Storage::Shared(Arc::new(bytes))) }

@@ -19,13 +19,14 @@ const MAX_RUNS: usize = 1024;
 const WRITER_BYTES: usize = 24;
 const RUN_BYTES: usize = 2;
 
-/// Returns the maximum number of writers in the context. All members may make their first write concurrently, so this
-/// exceeds the limit for local writes by one writer per member.
+/// Returns the maximum number of writers in the context. This is higher than the limit for local writes by one writer
+/// per member, because all members may make their first write concurrently.
 pub(crate) fn max_writers(config: &Config, budget: &Budget) -> usize {
     max_writers_for_local_write(config).saturating_add(config.membership.max_members).min(budget.writers)
 }
 
-/// Returns the number of known writers at which this node may no longer become a new writer.
+/// Returns the limit on writers that applies to local writes. Once this many writers are known, this node may not add
+/// itself as a new one.
 pub(crate) fn max_writers_for_local_write(config: &Config) -> usize {
     config.kv.max_writers.saturating_add(config.membership.max_members)
 }
@@ -36,8 +37,8 @@ pub(crate) fn max_writers_for_local_write(config: &Config) -> usize {
 pub(crate) struct Context {
     dots: gossip_crdt::Context<Identity>,
     pub(in crate::kv) records: Records,
-    /// Whether retired writers are kept active. Otherwise a member that does not support retirement would resend their
-    /// writes indefinitely.
+    /// Whether retired writers are kept active. This is needed while a member that does not support retirement is
+    /// present, because that member would otherwise resend their writes indefinitely.
     keeps_retired: bool,
     /// Whether writes of a retired writer have been received since this flag was last cleared.
     pub(in crate::kv) was_offered_retired: bool,
@@ -125,8 +126,8 @@ impl Context {
         !matches!(self.runs(writer), [] | [(1, _)])
     }
 
-    /// Returns the highest writer generation, including its random bits, from which this node has seen a write by
-    /// member `id`. Returns 0 if there is none.
+    /// Returns the highest generation, including its random bits, among the writes of member `id` that this node has
+    /// seen. Returns 0 if it has seen none.
     pub(crate) fn last_generation(&self, id: NodeId) -> u64 {
         let mut lives = self.dots.after(Some(&Identity::new(id, 0))).take_while(|(writer, _)| writer.id == id);
         lives.by_ref().last().map_or(0, |(writer, _)| writer.generation)
@@ -144,7 +145,7 @@ impl Context {
             return self.dots.writers() < max_writers;
         }
         // Adjacent ranges are merged, so they need no extra space. A range that starts at counter 1 is always accepted,
-        // because that is the range that anti-entropy extends.
+        // because anti-entropy makes progress by extending the writer's first range.
         let near = runs.partition_point(|run| run.1.saturating_add(1) < first);
         let is_within_budget = max_writers == usize::MAX || self.max_runs.is_none_or(|max| self.runs < max);
         (runs.len() < MAX_RUNS && is_within_budget)

@@ -43,9 +43,9 @@ pub(crate) const fn ledger_bytes(_: &Item) -> usize {
 
 /// Returns the size of the item that counts towards `max_value`.
 ///
-/// If the content exceeds the limit, its metadata is subtracted so that a full counter can still be deleted or
-/// replaced. This is necessary because a reset records each total that it removes, and versions up to 0.1.4 also keep
-/// the total itself.
+/// If the content exceeds the limit, its metadata is not counted, so that a counter at the size limit can still be
+/// deleted or replaced. Deleting a counter can make it larger, because the deletion records each per-writer total that
+/// it removes, and versions up to 0.1.4 also keep the total itself.
 #[cfg_attr(not(feature = "values"), expect(unused_variables, reason = "there are no counters"))]
 pub(crate) fn counted_size(item: &Item, max_value: usize) -> usize {
     let size = item.content().size();

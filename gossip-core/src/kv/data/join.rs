@@ -71,7 +71,8 @@ pub(in crate::kv) struct Visibility {
 }
 
 impl Visibility {
-    /// The transition for a write that sets a value. The resulting event does not depend on `before`.
+    /// The visibility change for a write that sets a value. `before` is arbitrary, because it does not affect the
+    /// resulting event.
     pub(in crate::kv) const SET: Self = Self { before: false, after: true };
 }
 
@@ -138,8 +139,8 @@ impl<P: Peer> KvState<P> {
         self.expire(cx);
         let mut before = self.store.open(key).unwrap_or_default();
 
-        // Expired content must not be merged into a key that has been written again. If the new write is a renewal, it
-        // carries that content itself.
+        // If an expired key has been written again, its expired content must not be merged back in. A write that renews
+        // the key is unaffected, because it carries its own copy of the content.
         let mut expired = Item::default();
         if is_superseded_by(&before, incoming, cx.now) {
             self.drop_and_doubt(cx, key);
@@ -185,9 +186,9 @@ impl<P: Peer> KvState<P> {
     /// Returns the join of two states of a key.
     fn joined(&self, cx: &Cx<'_, P>, local: &Item, incoming: &Item) -> Item {
         let mut item = local.clone();
-        // Pruning removes the writers whose writes have all been superseded, but only if all heads are stable, which an
-        // incoming head is not. Prune before the join as well as after it, or a frequently written key would accumulate
-        // every generation that ever wrote it.
+        // Pruning removes the writers whose writes have all been superseded. It requires all heads to be stable, and a
+        // newly received head is not stable yet. Prune before the join as well as after it, or a frequently written key
+        // would accumulate every generation that ever wrote it.
         self.prune_stable(&mut item);
         // The context prevents a deleted key from being resurrected. Simulations can disable this safeguard to
         // demonstrate its effect.
@@ -215,25 +216,25 @@ impl<P: Peer> KvState<P> {
         let dots = incoming.dots().into_iter().filter(|dot| local.covers(dot) || self.is_resolved(dot));
         #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
         let mut known_context: Context<Identity> = dots.collect();
-        // A writer's latest counter total includes its earlier totals, and may merely have expired on this node. The
-        // total is only obsolete if a deletion has removed its start record, which marks where the writer began
-        // counting.
+        // In a counter, a writer's latest total includes its earlier totals. A total that is missing here may merely
+        // have expired on this node. It is only obsolete if a deletion has removed its *start record*, which marks
+        // where the writer began counting.
         #[cfg(feature = "values")]
         incoming.content().each_total(&mut |total, start| {
             let Some(start) = start.filter(|_| !local.covers(total)) else { return };
             if !self.is_resolved(start) || self.store.holds(start) {
                 known_context.remove(total);
             } else if !known_context.contains(total) && !local.covers(start) {
-                // The record of that deletion has expired. Keep the start record, or an older deletion record would be
-                // applied to this total.
+                // A deletion removed the start record, but the record of that deletion has since expired. Accept the
+                // start record again, or an older deletion would be applied to this total.
                 known_context.remove(start);
             }
         });
         known_context
     }
 
-    /// Marks the writes of `item` that `newer` covers as seen, and resolves any doubts about those that `newer` has
-    /// superseded.
+    /// Marks as seen each write of `item` that `newer` covers. Any of these writes that `newer` has superseded are no
+    /// longer in doubt.
     fn mark_covered(&mut self, cx: &Cx<'_, P>, item: &Item, newer: &Item) {
         let mut covered = item.dots();
         covered.retain(|dot| newer.covers(dot));
@@ -241,7 +242,7 @@ impl<P: Peer> KvState<P> {
         self.resolve_superseded(&covered, newer);
     }
 
-    /// Resolves the doubts about those of `dots` that `newer` no longer references.
+    /// Clears the doubt about each write in `dots` that `newer` no longer references.
     fn resolve_superseded(&mut self, dots: &[Dot<Identity>], newer: &Item) {
         if dots.iter().any(|dot| self.doubts.contains(dot)) {
             let referenced: Context<Identity> = newer.dots().into_iter().collect();
@@ -276,8 +277,9 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Discards the history of an item whose heads are all stable, because the causal context then serves the same
-    /// purpose. History that covers skipped writes is kept, since the context would accept those writes again.
+    /// Discards the history of an item whose heads are all stable, because the causal context is then enough to reject
+    /// the superseded writes. History that covers writes in `doubts.skipped` is kept, because this node would otherwise
+    /// accept those writes again.
     fn prune_stable(&self, item: &mut Item) {
         item.prune(|_| false);
         let has_heads_and_past = !item.heads().is_empty() && item.past().next().is_some();

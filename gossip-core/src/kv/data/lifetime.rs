@@ -1,7 +1,8 @@
 //! Interprets the expiry time of a key in the key-value store.
 //!
-//! Two TTLs of thousands of years are reserved, to mark ephemeral keys and deletions. Members of version 0.1.4 or older
-//! count these down, persist them and forward them like any other TTL, whereas they would drop a new field.
+//! Two TTLs of thousands of years are reserved as markers, one for ephemeral keys and one for deletions. They are used
+//! instead of a new field for compatibility: members of version 0.1.4 or older would drop an unknown field, but they
+//! count down, persist and forward these TTLs like any other.
 
 use core::time::Duration;
 
@@ -10,8 +11,8 @@ use crate::time::Instant;
 
 /// The reserved TTL of an ephemeral key, which is deleted when its owner's process stops.
 pub(in crate::kv) const THIS_RUN: Duration = Duration::from_millis(1 << 47);
-/// The reserved TTL of a deleted key. The elapsed part gives the age of the deletion, even after a restart or on a new
-/// member.
+/// The reserved TTL of a deleted key. The amount by which it has counted down is the age of the deletion, so the age
+/// survives a restart and is known to new members.
 const DELETED: Duration = Duration::from_millis(1 << 46);
 /// A reserved TTL is still recognised after it has counted down by this much, which is about 140 years.
 const TOLERANCE: Duration = Duration::from_millis(1 << 42);

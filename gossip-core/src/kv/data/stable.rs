@@ -29,21 +29,21 @@ pub(in crate::kv) struct Stability {
     history: VecDeque<(u64, u64)>,
     /// The number of the latest state that each member is known to have reached.
     seen: BTreeMap<Identity, u64>,
-    /// The next candidate for stability, which some members have not reached yet: its state number and its version
-    /// vector.
+    /// The state that is waiting to become stable because some members have not reached it yet, as its number and its
+    /// version vector.
     next: Option<(u64, BTreeMap<Identity, u64>)>,
     /// The version vector of the latest state that all members have reached. `reached` is the number of that state.
     stable: BTreeMap<Identity, u64>,
     reached: u64,
-    /// When `next` was captured. `reached_began` is the same time for the latest stable state.
+    /// When `next` was captured. `reached_began` is when the latest stable state was captured.
     began: Instant,
     reached_began: Instant,
     /// The members that had still not reached `next` after `membership.forget_after`. Members that join later are
     /// ignored, or continuous churn would block stability forever.
     awaited: Option<BTreeMap<Identity, u64>>,
     checked_at: Instant,
-    /// The last time at which a member was down, had left or had just joined. `has_absence` is true if that was the
-    /// case at the latest check.
+    /// The last time at which a member was absent, meaning that it was down, had left or had only just joined.
+    /// `has_absence` is true if any member was absent at the latest check.
     absence_at: Instant,
     has_absence: bool,
     /// The number of live members at the last check.
@@ -72,8 +72,8 @@ impl Stability {
 
     /// Records the numbers of known and live members.
     ///
-    /// Absent members did not confirm the earlier states. If expired entries are waiting to be purged when the absence
-    /// ends, a new state is started so that the returning members must confirm it too.
+    /// States can become stable without confirmation from absent members. If expired entries are waiting to be purged
+    /// when no member is absent any more, this starts a new state, which the returning members must also confirm.
     fn record_members(&mut self, now: Instant, known: usize, live: usize, has_expired_entries: bool) {
         let were_keys_waiting = self.has_absence && has_expired_entries;
         self.has_absence = known > live || live > self.live_members.max(1);
@@ -91,8 +91,8 @@ impl Stability {
         self.history.iter().any(|(history, _)| *history == summary)
     }
 
-    /// Records that a member has reached the candidate state if its context page includes all writes of that state.
-    /// Under continuous writes, its fingerprint may never match.
+    /// Records that a member has reached the state in `next` if its context page includes all writes of that state.
+    /// This is needed under continuous writes, when the member's fingerprint may never match.
     pub(in crate::kv) fn record_context_page(&mut self, member: Identity, page: &ContextPage<'_>) {
         let Some((number, awaited)) = &self.next else { return };
         let mut listed = page.writers.iter();
@@ -143,8 +143,8 @@ impl<P: Peer> KvState<P> {
         self.stability.advance(summary);
     }
 
-    /// Advances the stable state if all members have reached the candidate. Members that have left or were removed from
-    /// the member list are ignored.
+    /// Makes the state in `next` the stable state if all members have reached it. Members that have left or were
+    /// removed from the member list are ignored.
     pub(in crate::kv) fn update_stability(&mut self, cx: &Cx<'_, P>) {
         self.record_fingerprint();
         let me = cx.me.id;

@@ -191,7 +191,8 @@ impl Store {
         self.dot_index.range(writer, first, last).count() as u64 > last - first
     }
 
-    /// Returns the counter and status of the writer's first referenced write whose counter is at least `first`.
+    /// Finds the writer's first write at or after counter `first` that a key references, and returns its counter and
+    /// status.
     pub(crate) fn next_referenced(&self, writer: Identity, first: u64) -> Option<(u64, Fate)> {
         let (counter, place) = self.dot_index.range(writer, first, u64::MAX).next()?;
         let Location::Deleted(number) = place else { return Some((counter, Fate::Held)) };

@@ -21,13 +21,15 @@ use crate::protocol::Cx;
 
 /// The average number of counter ranges per writer that a memory budget allows in the causal context.
 const RUNS_PER_WRITER: usize = 4;
-/// The number of reserved keys that each member may own.
+/// The number of reserved keys (keys that tasks, the committee or access control depend on) that each member may own.
 const RESERVED_KEYS_PER_MEMBER: usize = 3;
 /// Maximum number of dead entries that one eviction scan may skip.
 const MAX_SKIPPED: usize = 512;
 
-/// The origin of a write. The discriminant is how many sixteenths of the store's memory budget such writes may fill.
-/// The limit is higher for remote writes, so that any local write also fits on all members with the same budget.
+/// The origin of a write, which determines how much of the store's memory budget it may fill.
+///
+/// The discriminant is that limit, in sixteenths of the budget. Remote writes have the higher limit, so that a write
+/// accepted locally also fits on all members with the same budget.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::kv) enum WriteOrigin {
     Local = 14,
@@ -88,8 +90,8 @@ impl<P: Peer> KvState<P> {
         growth: Size,
         unknown_keys: usize,
     ) -> Result<(), KvError> {
-        // If this node is rejecting keys, other members have filled its store. Let it use the whole budget so that it
-        // can still write.
+        // If this node is rejecting keys, other members' writes have filled its store. Let local writes use the whole
+        // budget so that the node can still write.
         let sixteenths = if origin == WriteOrigin::Local && self.has_refused_keys() { 16 } else { origin as usize };
         // Renewing a key or removing an element may add a few bytes, so existing keys may use an extra 1/32 of the
         // budget.
@@ -97,7 +99,8 @@ impl<P: Peer> KvState<P> {
         let mut max_entries = cx.config.kv.max_entries;
         let mut used = self.store.size();
         if origin == WriteOrigin::Remote {
-            // Exclude the reserved keys, because the writer may have received them only after it made this write.
+            // Do not count reserved keys against the limits, because they may not have been in the writer's store yet
+            // when it made this write.
             max_entries = max_entries.saturating_add(self.store.reserved().keys.min(max_reserved_keys(cx)));
             used.bytes -= self.store.reserved().bytes.min(cx.budget.keys / 16);
         }
@@ -108,7 +111,7 @@ impl<P: Peer> KvState<P> {
             return Err(KvError::OverBudget { max: cx.budget.keys });
         }
 
-        // Evict dead entries. Any that still take up the space afterwards are deletions that have not been replicated
+        // Evict dead entries to free space. Any that could not be evicted are deletions that have not been replicated
         // yet.
         self.trim_dead_entries(cx, unknown_keys);
         if unknown_keys > 0 && self.store.len() + unknown_keys > max_entries {
@@ -120,8 +123,8 @@ impl<P: Peer> KvState<P> {
         Ok(())
     }
 
-    /// Whether a reserved key fits in the sixteenth of the budget that is available to such keys even if the store is
-    /// full. The single shared reserved key always fits.
+    /// Whether a reserved key fits in the space set aside for such keys, which is 1/16 of the budget and is available
+    /// even if the store is full. There is only one shared reserved key, and it always fits.
     fn has_reserved_capacity(&self, cx: &Cx<'_, P>, key: &Key, growth: Size) -> bool {
         let used = self.store.reserved();
         let shared_bytes = if key.scope() == Scope::Shared { cx.budget.value } else { 0 };

@@ -27,8 +27,8 @@ use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// A key is not close to needing a ledger if it can still grow by half of `kv.max_value`, and by at least this many
-/// bytes.
+/// The minimum headroom, in bytes, for a key not to count as close to needing a ledger. The key must also be able to
+/// grow by half of `kv.max_value`.
 const MIN_LEDGER_DISTANCE: usize = 2048;
 /// Space is considered low once the number of deleted counters exceeds `kv.max_entries` divided by this number.
 const ENTRIES_PER_DELETED_COUNTER: usize = 32;
@@ -61,7 +61,8 @@ pub(in crate::kv) fn may_be_running<P: Peer>(cx: &Cx<'_, P>, writer: Identity) -
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Evaluates the purge conditions for a key. `age` is the time since the whole key was deleted, if it was.
+    /// Evaluates the purge conditions for a key. `age` is the time since the whole key was deleted, or `None` if it has
+    /// not been deleted.
     pub(super) fn conditions(
         &self,
         content: &Content,
@@ -87,7 +88,8 @@ impl<P: Peer> KvMut<'_, P> {
     /// confirmations.
     pub(super) fn confirmers(&self, count: &DeletedCount<Identity>, conditions: PurgeConditions) -> Option<Confirmers> {
         let PurgeConditions { is_space_low, is_near_ledger, is_past_horizon } = conditions;
-        // A member that is no longer in the member list may also write a ledger.
+        // If a ledger is involved, wait for the retirement horizon, because a member that is no longer in the member
+        // list may also write a ledger.
         let mut needs_horizon = count.has_ledger || is_near_ledger && !is_space_low;
         let mut needs_all = is_near_ledger || !is_space_low;
         let mut running = Vec::new();

@@ -31,7 +31,8 @@ use crate::wire::{List, NoSpace, Writer};
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The minimum age of a deletion before it is purged, unless space is low.
 const MIN_AGE: Duration = Duration::from_secs(10);
-/// The mean interval, across the whole cluster, between scans that include other members' deletions.
+/// The mean interval, across the whole cluster, between takeover scans, in which a member also tries to purge counters
+/// that other members deleted.
 const TAKEOVER_INTERVAL: Duration = Duration::from_secs(10);
 /// A confirmer that ignores this many requests is not queried again for `UNRESPONSIVE_BACKOFF`. Versions up to
 /// 0.1.4 never respond.
@@ -147,7 +148,7 @@ impl<P: Peer> KvState<P> {
         let has_merged = |listed: &KeyHeads<'_>| {
             let covers = |head: &Dot<Identity>| match self.store.get(&key_of(listed)) {
                 Some(StoredItem::Rich(item)) => item.covers(head),
-                // This node holds no counter total for the key, or only an expired one.
+                // Confirm, because this node holds no counter total for the key, or only an expired one.
                 _ => true,
             };
             heads_of(listed).is_some_and(|heads| heads.iter().all(covers))
@@ -350,7 +351,8 @@ impl<P: Peer> KvMut<'_, P> {
                 continue;
             }
             if check.key.owner().is_some_and(|owner| owner != self.cx.me.id) {
-                // Only the owner may write the key, and it has departed, so remove the local copy without a write.
+                // Only the owner may write this key, but the owner has departed, so remove the local copy without a
+                // write.
                 if item.content().covered_by(&dots) {
                     self.state.store_item(&self.cx, &check.key, Item::default());
                 }

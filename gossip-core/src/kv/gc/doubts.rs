@@ -4,8 +4,8 @@
 //! it. Otherwise it is *in doubt*. This node does not request a write that is in doubt, but accepts it if it arrives
 //! again, and never reports it as superseded.
 //!
-//! The lists may also include stored and unseen writes, which keeps their counter ranges contiguous. Those entries have
-//! no effect.
+//! The writes in doubt are kept in two lists, `skipped` and `dropped`. To keep their counter ranges contiguous, the
+//! lists may also include writes that are stored or have not been seen. Such entries have no effect.
 
 use alloc::vec::Vec;
 
@@ -34,7 +34,8 @@ pub(in crate::kv) struct Doubts {
     /// The writes that an anti-entropy response omitted as superseded. The writes that superseded them may not have
     /// arrived yet.
     pub(in crate::kv) skipped: DoubtList,
-    /// The writes that a member discarded based on its own clock. Another member may have renewed their keys.
+    /// The writes that a member discarded because of a timeout on its own clock, such as a TTL. Another member may have
+    /// renewed their keys.
     pub(in crate::kv) dropped: DoubtList,
 }
 
@@ -107,8 +108,8 @@ impl DoubtList {
         self.halves().iter().any(|half| half.of(&last.writer).first().is_some_and(|run| run.0 <= last.counter))
     }
 
-    /// Returns whether the list contains a write, and a counter up to which the writer's subsequent writes give the
-    /// same result.
+    /// Returns whether the list contains a write, along with a counter up to which the same is true of the writer's
+    /// later writes.
     pub(super) fn stretch(&self, writer: Identity, counter: u64) -> (bool, u64) {
         let older = stretch(self.older.of(&writer), counter);
         let recent = stretch(self.recent.of(&writer), counter);
@@ -221,7 +222,8 @@ fn union(one: &Context<Identity>, other: &Context<Identity>) -> Context<Identity
     context_of(runs.into_iter())
 }
 
-/// Returns whether the sorted ranges contain `counter`, and the last consecutive counter that gives the same result.
+/// Returns whether the sorted ranges contain `counter`, along with the last counter of the range or gap that `counter`
+/// is in.
 pub(super) fn stretch(runs: &[(u64, u64)], counter: u64) -> (bool, u64) {
     match runs.get(runs.partition_point(|run| run.1 < counter)) {
         Some((first, last)) if *first <= counter => (true, *last),

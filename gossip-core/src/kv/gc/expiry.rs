@@ -79,7 +79,8 @@ impl<P: Peer> KvState<P> {
         self.doubt_dropped(dropped);
         self.expire(cx);
 
-        // Other members may have renewed the keys that had expired before the restart.
+        // Treat the restart as a connectivity interruption, because other members may have renewed keys that had
+        // expired here before it.
         if self.store.dead_entries().expired() > 0 {
             self.connectivity.record_interruption(cx);
         }

@@ -70,8 +70,8 @@ pub(in crate::kv) struct DoubtResolver<P> {
     idle_since: Instant,
     /// The number of rounds started since a write was last skipped, which determines the backoff.
     pub(super) unsuccessful_rounds: u32,
-    /// Whether the current packet indicates that its sender has doubts. `has_read_inquiry` limits each packet to
-    /// one inquiry section.
+    /// Whether the current packet indicates that its sender has writes in doubt. `has_read_inquiry` ensures that only
+    /// one inquiry section per packet is processed.
     sender_doubts: bool,
     has_read_inquiry: bool,
 }
@@ -117,8 +117,8 @@ fn runs_of(skipped: &DoubtList) -> Vec<Run> {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Whether this node's probes must indicate that it has doubts. Expired entries count too, because they are
-    /// excluded from the fingerprint although their writes have not been superseded.
+    /// Whether this node's probes must indicate that it has writes in doubt. Expired entries count as such, because the
+    /// fingerprint excludes them even though their writes have not been superseded.
     pub(in crate::kv) fn has_doubts(&self) -> bool {
         !self.doubts.is_empty() || self.store.dead_entries().expired() > 0
     }

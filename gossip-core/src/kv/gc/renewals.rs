@@ -84,11 +84,13 @@ impl<P: Peer> KvMut<'_, P> {
             return true;
         }
 
-        // A member that is down and has not seen the TTL needs the deletion, or its older content would be merged back
-        // in. A member that has seen the TTL lets its copy expire, unless it renews the key.
+        // A member that is down and has not seen the key's TTL must receive the deletion, or its older content would be
+        // merged back in when it returns. A member that has seen the TTL needs no deletion: its copy expires unless it
+        // renews the key.
         let all_know_ttl = expired.heads().iter().all(|head| state.stability.is_stable(head));
-        // An outage can last for a day, and a busy key is rewritten right after it expires. Its copies on live members
-        // may expire slightly later, so that write must still delete them.
+        // A member can be down for a day, during which a busy key is rewritten right after each expiry. The copies on
+        // live members may expire slightly later than this one, so a write soon after the expiry must still delete
+        // them.
         let has_expired_everywhere = expired.expires.is_some_and(|at| cx.now.since(at) > max_silence(cx));
         let may_be_renewed_unseen = all_know_ttl && has_expired_everywhere && !cx.table.down().is_empty();
 
@@ -99,11 +101,11 @@ impl<P: Peer> KvMut<'_, P> {
         may_be_renewed_unseen || expired.dots().iter().any(is_writer_unreachable)
     }
 
-    /// Returns the salts, and thus the writer identity, for a write that drops an expired entry.
+    /// Returns the salts (the random bits of the writer identity) for a write that drops an expired entry.
     ///
     /// A write supersedes the same writer's earlier writes to the key. If other members hold those writes and may have
-    /// renewed them, this node switches to a new writer identity. The new writer's writes only become stable once all
-    /// members are reachable again, so the switch happens at most once per outage.
+    /// renewed them, this node switches to a new writer identity so that they are not superseded. The new writer's
+    /// writes only become stable once all members are reachable again, so the switch happens at most once per outage.
     pub(in crate::kv) fn salts_after_drop(&self, expired: &Item) -> Salts {
         let Self { state, cx, .. } = self;
         let writer = state.writer_identity(*cx.me);

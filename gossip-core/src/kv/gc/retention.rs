@@ -18,8 +18,8 @@ use crate::time::Instant;
 pub(super) const MIN_RETENTION: Duration = Duration::from_secs(10);
 /// The memory limit for expired entries, unless a memory budget lowers it.
 const MAX_BYTES: usize = 4 << 20;
-/// The interval between reviews while entries are being purged. `WAIT_INTERVAL` applies while they are waiting for
-/// a member to catch up.
+/// The interval between reviews (see `review_at`) while entries are being purged. `WAIT_INTERVAL` applies instead while
+/// the purge is waiting for a member to catch up.
 const PURGE_INTERVAL: Duration = Duration::from_millis(250);
 const WAIT_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -64,7 +64,8 @@ impl<P: Peer> KvMut<'_, P> {
     /// Purges expired entries, oldest first, that are no longer needed or that exceed the memory limit.
     pub(in crate::kv) fn purge_expired_entries(&mut self) {
         let now = self.cx.now;
-        // Evictions can be frequent, so they skip the review, whose cost grows with the cluster size.
+        // Evictions can be frequent, so check whether all members have caught up only when a review is due. The cost of
+        // that check grows with the cluster size.
         let is_review = now >= self.state.retention.review_at;
         let knows_all_members = is_review && self.knows_all_members();
         let Self { state, cx, .. } = self;

@@ -14,7 +14,8 @@ pub(super) const MAX_STEPS: usize = 8192;
 const MAX_FURTHER: u64 = u64::MAX >> 2;
 
 impl<P: Peer> KvState<P> {
-    /// Encodes the status of as many of the requested writes as fit in the packet. `fingerprint` is the requester's.
+    /// Encodes the status of as many of the requested writes as fit in the packet. `fingerprint` is the fingerprint of
+    /// the requester's store.
     pub(super) fn write_status_response(
         &self,
         number: u32,

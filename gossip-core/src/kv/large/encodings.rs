@@ -11,7 +11,7 @@ use crate::identity::Identity;
 use crate::time::Instant;
 
 const MAX_ENCODINGS: usize = 8;
-/// An encoding is evicted after this long without a request.
+/// A cached encoding is evicted if no member has requested it for this long.
 const IDLE_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl Encodings {
         self.0.iter_mut().find(|encoding| encoding.dot == *dot)
     }
 
-    /// Caches an encoding. One that has only been announced never evicts one that is being transferred.
+    /// Caches an encoding. An encoding that has only been announced never evicts one that a member is downloading.
     pub(super) fn insert(&mut self, new: Encoding, budget: &Budget) {
         let may_go = |encoding: &Encoding| new.is_in_transfer || !encoding.is_in_transfer;
         self.0.retain(|encoding| encoding.dot != new.dot || !may_go(encoding));

@@ -28,13 +28,13 @@ use crate::wire::kv::{Fetch, Part};
 /// (RFC 6928).
 const INITIAL_WINDOW: usize = 32;
 const MAX_WINDOW: usize = 256;
-/// The maximum window is multiplied by the round-trip time in these units, up to `MAX_STRETCH`, so that throughput does
-/// not drop on long paths.
+/// The round-trip time, in milliseconds, that the unscaled maximum window is sized for. On longer paths, the window is
+/// scaled in proportion, by a factor of up to `MAX_STRETCH`, to maintain throughput.
 const SHORT_PATH_MILLIS: usize = 32;
-/// Builds for small devices do not scale the window.
+/// The largest factor by which the window is scaled on long paths. Builds for small devices do not scale the window.
 const MAX_STRETCH: usize = if cfg!(feature = "fast") { 8 } else { 1 };
-/// Number of unanswered retries after which a member's keys are abandoned. The timeout doubles up to `MAX_DOUBLINGS`
-/// times.
+/// Number of unanswered retries after which the downloads from a member are abandoned. The timeout doubles up to
+/// `MAX_DOUBLINGS` times.
 const MAX_RETRIES: u32 = 6;
 const MAX_DOUBLINGS: u32 = 4;
 /// Maximum number of keys queued for download. Anti-entropy rediscovers the others.
@@ -72,7 +72,8 @@ struct Download<P> {
     wanted: AnnouncedKey<P>,
     bytes: Vec<u8>,
     has: Vec<bool>,
-    /// Number of parts requested so far, starting from the first, and how many of those are still missing.
+    /// Number of parts requested so far, in order from the first part. The next field counts the requested parts that
+    /// have not arrived.
     asked: usize,
     missing: usize,
     request: Request,
@@ -144,7 +145,7 @@ impl<P> Downloads<P> {
         self.open.iter().filter(|open| !open.is_stalled()).map(|open| open.missing).sum()
     }
 
-    /// Whether a member is unresponsive. Its keys must not block downloads from other members.
+    /// Whether a member is unresponsive. Downloads from such a member must not block downloads from others.
     fn is_silent(&self, with: &P) -> bool
     where
         P: PartialEq,
@@ -152,7 +153,7 @@ impl<P> Downloads<P> {
         self.open.iter().any(|open| open.is_stalled() && open.wanted.with == *with)
     }
 
-    /// Cancels downloads from departed members. Anti-entropy finds the keys on other members.
+    /// Cancels downloads from departed members. Anti-entropy will find the same keys on other members.
     pub(in crate::kv) fn cancel_departed(&mut self, is_gone: &dyn Fn(&P) -> bool) {
         self.open.retain(|open| !is_gone(&open.wanted.with));
         self.waiting.retain(|wanted| !is_gone(&wanted.with));
@@ -214,13 +215,14 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Whether a key was rejected before and would be rejected again. Always false during a comparison requested by the
-    /// application, which needs the key's name.
+    /// application, because the key must be downloaded for the report to include its name.
     fn was_rejected(&self, cx: &Cx<'_, P>, part: &Part<'_>) -> bool {
         let needs_names = self.comparison.running.as_ref().is_some_and(|running| running.report.is_some());
         let lacks_bytes = !self.has_capacity_for_remote(cx.budget, part.total);
         let is_full = lacks_bytes || self.store.size().keys >= cx.config.kv.max_entries;
         let rejections = &self.downloads.rejections;
-        // If the rejection cannot be remembered, skip the download, or it would be repeated forever.
+        // Also skip a key that is too large if the list of rejections is full. Its rejection could not be recorded, so
+        // it would be downloaded again indefinitely.
         !needs_names
             && (rejections.holds(cx.now, part.sum, is_full) || lacks_bytes && rejections.is_full(cx.now, cx.budget))
     }

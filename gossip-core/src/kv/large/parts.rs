@@ -30,8 +30,8 @@ const MAX_FETCHES: usize = 256;
 /// The queued requests for parts, and the encodings of recently requested keys.
 #[derive(Debug)]
 pub(in crate::kv) struct Uploads<P> {
-    /// Requests in order of arrival. Each is served completely before the next, so that the requester can soon serve
-    /// the parts to others. Only the first one has an intent queued.
+    /// The requests in order of arrival. Each is served completely before the next, so that its requester can start
+    /// serving the key to other members sooner. A packet is queued only for the first request.
     fetches: VecDeque<(Target<P>, Fetch)>,
     pub(in crate::kv) encodings: Encodings,
 }
@@ -85,7 +85,7 @@ impl<P: Peer> KvState<P> {
     fn serve_next(&mut self, cx: &mut Cx<'_, P>) {
         let Some((to, _)) = self.uploads.fetches.front() else { return };
         if self.intents.is_full(to.lane) {
-            // The members will retry.
+            // The send queue is full, so drop all requests. The requesters will retry.
             cx.stats.kv_unfetched += self.uploads.fetches.len() as u64;
             self.uploads.fetches.clear();
             return;
@@ -98,7 +98,7 @@ impl<P: Peer> KvState<P> {
         let Some((to, fetch)) = self.uploads.fetches.pop_front() else { return };
         let mask = fetch.mask;
         match self.write_requested(cx, fetch, packet) {
-            // Not even one part fits, and the next packet would be no larger.
+            // Drop the request: not even one part fits in this packet, and the next packet would be no larger.
             Some(rest) if rest.mask == mask => cx.stats.kv_unfetched += 1,
             Some(rest) => self.uploads.fetches.push_front((to, rest)),
             None => (),
@@ -162,7 +162,8 @@ fn nothing(writer: Identity, counter: u64) -> Part<'static> {
     Part { writer, counter, expires: None, total: 0, sum: 0, number: 0, bytes: &[] }
 }
 
-/// Returns one sibling of a long key, so that a member downloads only the siblings that it is missing.
+/// Returns one sibling (concurrent value) of a key larger than `LONG`, so that a member can download only the siblings
+/// that it is missing.
 pub(in crate::kv) fn sibling(item: &Item, head: &Dot<Identity>) -> Option<Item> {
     (item.size() > LONG).then(|| item.alone(head)).flatten()
 }

@@ -1,8 +1,8 @@
 //! Ephemeral keys, which last for one *run* of their owner's process, from start to stop.
 //!
-//! The owner deletes a key with the lifetime [`THIS_RUN`] when it leaves, or else in its next run. While the owner is
-//! not alive, other members drop their copies but *doubt* them, which means that they accept the key again if it
-//! returns.
+//! An ephemeral key is written with the lifetime [`THIS_RUN`]. The owner deletes it when leaving the cluster or,
+//! failing that, after restarting. While the owner is not alive, other members drop their copies and mark the writes as
+//! *in doubt*, so that they accept the key if it arrives again.
 //!
 //! For any key in a member's own namespace, a plain value from a later run also replaces those from earlier runs.
 
@@ -33,7 +33,8 @@ pub(in crate::kv) struct EphemeralKeys {
     /// The writer identities under which this process has written ephemeral keys. There can be several, because its
     /// generation may increase while it runs.
     writers: Vec<Identity>,
-    /// Own keys that need a write: `Some` restores the state that this run gave them, and `None` deletes them.
+    /// This node's keys that need to be written. `Some` holds the state from the current run that must be restored, and
+    /// `None` means that the key must be deleted.
     pending: BTreeMap<Key, Option<Item>>,
     /// The other members that may have ephemeral keys, and when each was last known to be alive.
     owners: BTreeMap<NodeId, Instant>,
@@ -95,7 +96,7 @@ impl<P: Peer> KvState<P> {
             run.pending.entry(key.clone()).or_insert(Some(before.clone()));
             run.check_at = cx.now;
         } else if ends_with_run(after, cx.now) && !run.is_of_this_run(after) {
-            // If this run's clock is behind, its value must still win over that of an earlier run.
+            // A value from the current run must win over one from an earlier run, even if the clock is now behind.
             let is_local =
                 before.is_visible() && before.heads().iter().all(|head| head.writer == self.last_write.writer);
             run.pending.entry(key.clone()).or_insert(is_local.then(|| before.clone()));

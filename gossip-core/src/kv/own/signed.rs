@@ -24,14 +24,17 @@ use crate::wire::ClusterKey;
 const MAX_CHECKS: u32 = 4000;
 /// Maximum number of keys rewritten per minute, for example because other members deleted them.
 const MAX_REPAIRS: u32 = 1000;
-/// Delay before each scan for other members' unsigned keys. It gives an owner whose signature is late time to return.
+/// The delay before each scan for other members' unsigned keys. The delay gives an owner that has not signed its keys
+/// yet time to return and sign them.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The signing state. It has no key pair as long as the cluster accepts members without one.
+/// The state for signing and verifying member-owned keys. It holds no key pair while the cluster accepts members that
+/// have none.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct OwnKeys {
     key: Option<KeyPair>,
-    /// This node's generation when it received the key pair, or when it last restored a snapshot after that.
+    /// The generation from which writes count as part of the current run. It is set when this node receives its key
+    /// pair, and updated whenever the node later restores a snapshot.
     born: u64,
     /// The current second, and the number of signatures verified in it.
     checks: (u64, u32),
@@ -42,10 +45,11 @@ pub(in crate::kv) struct OwnKeys {
     inherited: Vec<Key>,
     /// Whether `inherited` must be rebuilt.
     relist: bool,
-    /// When to scan for other members' unsigned keys, or `None` if none remain. This sets no timer, because the node's
-    /// next timeout is soon enough.
+    /// When to scan for other members' unsigned keys, or `None` if none remain. No timer is set for the scan, because
+    /// it can wait until the node's next timeout.
     review_at: Option<Instant>,
-    /// When to rewrite keys, and how many more may be rewritten before the rate limit resets at `next`.
+    /// When the next key is due to be rewritten. `left` is the number of rewrites still allowed before the rate limit
+    /// resets at `next`.
     due: Instant,
     left: u32,
     next: Instant,
@@ -85,8 +89,8 @@ impl OwnKeys {
         }
     }
 
-    /// Schedules a rewrite if another member has changed one of this node's keys. Without a key pair, a node cannot
-    /// tell who made a write, and the same is true of writes from its earlier runs.
+    /// Schedules a rewrite if another member has changed one of this node's keys. Does nothing if the node has no key
+    /// pair or the key was last written by an earlier run, because the node then cannot tell who made the change.
     pub(in crate::kv) fn schedule_rewrite_if_changed(
         &mut self,
         (now, me): (Instant, NodeId),
@@ -140,8 +144,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Runs `restore` with signature checks disabled. The restored writes and deletions are this node's own, so none of
-    /// them must be reverted.
+    /// Runs `restore` with signature checks disabled. The restored writes and deletions come from this node's own
+    /// storage, so they must not be reverted.
     pub(in crate::kv) fn without_verification(
         &mut self,
         cx: &mut Cx<'_, P>,

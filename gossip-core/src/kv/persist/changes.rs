@@ -70,15 +70,17 @@ impl Tracking {
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     position: Position,
-    /// The cumulative uptime when the snapshot was taken. Until the replay ends, the current time represents that
-    /// moment.
+    /// The cumulative uptime when the snapshot was taken. During the replay, the node's current time stands for the
+    /// moment of the snapshot.
     first_ms: u64,
-    /// Whether any records are missing. If so, only the keys of later records are replayed. Their causal contexts would
-    /// cover writes whose keys were lost, which would delete those keys throughout the cluster.
+    /// Whether any journal records are missing. If so, only the keys of the later records are replayed, and not their
+    /// causal contexts. Those contexts would include writes whose keys were lost, which would cause the keys to be
+    /// deleted throughout the cluster.
     pub(crate) has_gap: bool,
-    /// The keys that referenced a write outside the causal context. A snapshot captures its keys after its context, and
-    /// a later record may still revert such a key to an older state, so these writes are only marked as seen at the end
-    /// of the replay.
+    /// The replayed keys that reference a write that is not in the causal context yet.
+    ///
+    /// This happens because a snapshot captures its keys later than its context. A later record may still revert such a
+    /// key to an older state, so these writes are only marked as seen at the end of the replay.
     ahead: Vec<Key>,
     /// The cumulative uptime and the Unix time, both in milliseconds, of the last record that carried a wall-clock
     /// time.
@@ -240,8 +242,8 @@ impl<P: Peer> KvState<P> {
         Ok(true)
     }
 
-    /// Marks the writes of the keys that are still ahead of the causal context as seen. These keys are missing from the
-    /// journal, so they are added to its next record.
+    /// Marks as seen the writes that the keys in `replay.ahead` reference but the causal context is still missing. The
+    /// journal does not contain these keys, so they are added to its next record.
     pub(crate) fn mark_ahead_seen(&mut self, cx: &Cx<'_, P>, replay: &mut Replay) {
         for key in core::mem::take(&mut replay.ahead) {
             let dots = self.store.open(&key).unwrap_or_default().dots();

@@ -46,7 +46,7 @@ impl<P: Peer> KvState<P> {
 
         let unseen = self.unseen((writer, delta.after + 1, delta.through));
         let depends_on_missing_writes = self.merge_delta(cx, delta);
-        // Doubt the writes that the delta skipped, because the writes that superseded them may never arrive.
+        // Mark the writes that the delta omitted as in doubt, because the writes that superseded them may never arrive.
         for (first, last) in unseen {
             if !self.store.holds_all(writer, first, last) && *self.unseen((writer, first, last)) != [(first, last)] {
                 self.doubt_skipped((writer, first, last));
@@ -63,8 +63,8 @@ impl<P: Peer> KvState<P> {
         // The counters of the writes in rejected entries. They remain unseen, so that anti-entropy resends them.
         let mut rejected: SmallVec<[u64; 4]> = SmallVec::new();
         for entry in delta.entries() {
-            // Both paths below assume that expired keys have been removed, and the previous entry may have arrived
-            // already expired.
+            // Expire keys before each entry: both the fast and the general path assume that expired keys have been
+            // removed, and the previous entry may have been expired on arrival.
             self.expire(cx);
             // Consecutive plain values are marked as seen in a single range.
             if were_all_readable && rejected.is_empty() && self.try_short_path(cx, &entry, first_unmarked) {
@@ -86,9 +86,9 @@ impl<P: Peer> KvState<P> {
                     sort(&mut rejected);
                 }
                 Ok(Some((key, item))) => {
-                    // An item is stale if this node has seen all of its heads. Its other writes remain unseen, because
-                    // the write that superseded the item may still be in flight and will carry those that are still
-                    // valid.
+                    // An item is stale if this node has seen all of its heads. Do not mark a stale item's other writes
+                    // as seen, because the write that superseded the item may still be in flight, and will deliver any
+                    // of them that are still valid.
                     let is_stale =
                         !item.heads().is_empty() && item.heads().iter().all(|head| self.context.contains(head));
                     if self.join_remote(cx, &key, &item).is_rejected() || is_stale {

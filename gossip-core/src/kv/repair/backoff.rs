@@ -1,8 +1,8 @@
 //! Backoff for anti-entropy that cannot succeed, for example because a member's limits are too low for some keys.
 //!
-//! The fingerprint of such a member differs permanently. A *stalemate* is a difference that repeated requests have not
-//! changed on either side, and its requests back off exponentially. Any change to either store resets the backoff, so
-//! new writes and freed capacity take effect immediately.
+//! The fingerprint of such a member differs permanently. If repeated requests change neither store, the difference is a
+//! *stalemate*, and further requests back off exponentially. Any change to either store resets the backoff, so new
+//! writes and freed capacity take effect immediately.
 
 use core::time::Duration;
 
@@ -40,13 +40,14 @@ struct Difference {
 pub(in crate::kv) struct Stalemates {
     own_fingerprints: (u64, u64),
     by_fingerprint: BTreeMap<u64, Difference>,
-    /// When writes were first sent to a member with each context fingerprint. Local changes do not reset this.
+    /// For each fingerprint of another member's causal context, when this node first responded to it with writes.
+    /// Changes to the local store do not clear this map.
     answered: BTreeMap<u64, Instant>,
 }
 
 impl Stalemates {
-    /// Records a response to a member with this context fingerprint. Returns whether responses have left that context
-    /// unchanged for a long time.
+    /// Records a response to a member whose causal context has this fingerprint. Returns true if this node has been
+    /// responding to the same fingerprint for a long time, which means that the responses are having no effect.
     pub(in crate::kv) fn is_repeated(&mut self, now: Instant, context: u64) -> bool {
         if self.answered.len() > MAX_ANSWERED {
             self.answered.clear();

@@ -43,7 +43,8 @@ pub enum CatchUp {
 enum Entries {
     Unchecked,
     Comparing,
-    /// The differing entries are assumed to be in flight until this many more fingerprints have arrived.
+    /// The comparison has finished, and the differing entries are assumed to be in flight until the source has sent
+    /// this many more fingerprints.
     Exchanging(u8),
     Checked,
 }
@@ -111,7 +112,8 @@ impl<P: Peer> KvState<P> {
             }
             Section::Summary(_) if is_first_answer && state.coverage.is_complete() => self.check_entries(cx, from),
             Section::Summary(_) if is_first_answer => {
-                // Under steady writes, the source sends unsolicited pages only to a joining member.
+                // Unless this node is joining, it must request the source's context pages, because under continuous
+                // writes the source sends them unprompted only to joining members.
                 if let Some(span) = state.coverage.unlisted().filter(|_| !self.is_joining) {
                     self.send_inquiry(cx, from.addr, Intent::AskPage(span.after));
                 }

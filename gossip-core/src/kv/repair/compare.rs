@@ -40,7 +40,8 @@ pub(crate) enum Intent {
     Question,
     Answer(SmallVec<[u8; 64]>),
     Wants(Vec<Want>),
-    /// Keys to send, in reverse order, and whether the receiver should report which of their writes were superseded.
+    /// Send the state of these keys, which are listed in reverse order. The flag asks the receiver to report which of
+    /// their writes have been superseded.
     States {
         outgoing: Vec<State>,
         wants_answer: bool,
@@ -62,7 +63,7 @@ pub(crate) enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::kv) enum Role {
     Question,
-    /// A request for differing keys, or their entries.
+    /// A request for the differing keys, or a message with their entries.
     Exchange,
     /// A response to the other member.
     Answer,
@@ -288,8 +289,8 @@ impl<P: Peer> KvState<P> {
                 self.adopt_expiry(cx, &key, &item);
             }
 
-            // The sender reports superseded writes only after it sees that its state has arrived, so send the merged
-            // key back.
+            // The sender only reports superseded writes once it sees that this node has its state of the key, so send
+            // the merged key back.
             let is_taken = !states.wants_answer && outcome == JoinOutcome::Changed && !item.is_deletion();
             if is_taken && !self.store.dots(&key).iter().all(|dot| item.covers(dot)) {
                 offered_again.extend(self.store.index().slot(key.as_ref()));
@@ -331,8 +332,8 @@ impl<P: Peer> KvState<P> {
         let replaced = item.dots().into_iter().filter(|dot| known_context.contains(dot) && !self.store.holds(dot));
         let (outlived, gone): (SmallVec<[_; 2]>, SmallVec<[_; 2]>) = replaced.partition(|dot| known.covers(dot));
 
-        // Send `Gone` only after the peer has this node's state of the key, or it could be left with no value at all.
-        // If this message is itself a response, the peer has already been sent that state.
+        // Send a `Gone` notice only after the peer has this node's state of the key, or the peer could be left with no
+        // value at all. If the received message is itself a response, the peer has already been sent that state.
         let lacks_state = wants_answer && !known.is_deletion() && !known.heads().iter().all(|head| item.covers(head));
         let is_behind = !outlived.is_empty() || lacks_state && !gone.is_empty() || self.store.is_expired_entry(key);
         if !lacks_state && !item.is_deletion() {
@@ -342,7 +343,8 @@ impl<P: Peer> KvState<P> {
             if wants_answer && has_expiry && !gone.is_empty() {
                 outgoing.push(State::Of(key.clone()));
             }
-            // The peer ignores a tombstone whose write a delta skipped, so report the deleted writes explicitly.
+            // The peer ignores a tombstone if an earlier delta omitted the tombstone's write as superseded, so report
+            // the deleted writes explicitly.
             let deleted = outlived.into_iter().filter(|_| known.is_deletion());
             for dot in gone.into_iter().chain(deleted) {
                 outgoing.push(State::Gone(key.clone(), dot));
@@ -372,7 +374,7 @@ impl<P: Peer> KvState<P> {
                 let running = self.comparison.running.as_mut().filter(|running| running.with == to.addr);
                 let Some(len) = running.and_then(|running| running.session.poll_question(index, buf)) else { return };
                 _ = packet.section(tag::KV_QUESTION, |w| w.bytes(&buf[..len]));
-                // The session may have another query ready before the response arrives.
+                // Queue another query, because the session may have one ready before the response arrives.
                 self.send(cx, to.addr.clone(), Intent::Question);
             }
             Intent::Answer(question) => match index.answer(&question, buf) {
@@ -390,8 +392,8 @@ impl<P: Peer> KvState<P> {
             Intent::States { mut outgoing, wants_answer } => {
                 let before = outgoing.len();
                 self.write_states(cx, &mut outgoing, wants_answer, packet);
-                // Requeue only after progress. If not even the section header fits in the caller's buffer, it will not
-                // fit in the next packet either.
+                // Queue the remaining entries only if this packet made progress. If not even the section header fits in
+                // the caller's buffer, it will not fit in the next packet either.
                 if (1..before).contains(&outgoing.len()) {
                     self.send(cx, to.addr.clone(), Intent::States { outgoing, wants_answer });
                 }

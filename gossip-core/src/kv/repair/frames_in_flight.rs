@@ -40,13 +40,15 @@ impl<P: Clone + Eq> FramesInFlight<P> {
         self.0.push(LastFrame { to: to.clone(), last_write, lost_at: now + FRAME_TIMEOUT });
     }
 
-    /// Whether a member that is missing these ranges has yet to receive the last frame sent to it.
+    /// Whether the last frame sent to member `by` may still be in flight, judging by the ranges that the member is
+    /// missing.
     pub(super) fn is_awaited(&mut self, now: Instant, by: &P, lacking: &[Range]) -> bool {
         let Some(at) = self.0.iter().position(|frame| frame.to == *by) else { return false };
         let Dot { writer, counter } = self.0[at].last_write;
         let is_lacking = lacking.iter().any(|(of, first, last)| *of == writer && (*first..=*last).contains(&counter));
-        // A frame that has timed out still counts for this request. Otherwise, a member that sends requests
-        // infrequently would only ever be sent frames, even if they are all lost.
+        // A frame that has timed out still counts as in flight for this one request, which is therefore answered with
+        // datagrams. Otherwise, a member that sends requests infrequently would only ever be sent frames, even if they
+        // are all lost.
         if self.0[at].lost_at <= now {
             self.0.remove(at);
         }

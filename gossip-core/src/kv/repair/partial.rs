@@ -22,13 +22,13 @@ use crate::time::Instant;
 
 /// Maximum number of writers whose rejected writes are remembered.
 const MAX_WRITERS: usize = 8;
-/// A rejected write that no member has offered for this long may be permanently lost.
+/// If no member has resent a rejected write for this long, the write may have been lost permanently.
 const MAX_SILENCE: Duration = Duration::from_secs(3600);
 /// The minimum interval between requests for reserved keys, and the number of members whose keys each request covers.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(5);
 const MEMBERS_PER_REQUEST: usize = 16;
-/// A comparison transfers the rejected keys again, so comparisons are at least this far apart. The interval grows with
-/// the number of missing writes.
+/// The minimum interval between key-by-key comparisons, which are expensive because they transfer the rejected keys
+/// again. The interval grows with the number of missing writes.
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(120);
 const INTERVAL_PER_WRITE: Duration = Duration::from_millis(250);
 const MAX_COMPARISON_INTERVAL: Duration = Duration::from_secs(6 * 3600);
@@ -82,15 +82,19 @@ impl<P: Peer> KvState<P> {
         partial.rejected.push((writer, counter, counter));
     }
 
-    /// Clears the rejections once they no longer apply. `is_same` means that no other member is left, or that one has
-    /// just sent an equal fingerprint. That alone is not proof, because the member may have rejected the same keys.
+    /// Clears the recorded rejections once they no longer apply.
+    ///
+    /// `is_same` is true if no other member is left, or if a member has just sent a fingerprint equal to this node's.
+    /// An equal fingerprint does not prove that nothing is missing, because that member may have rejected the same
+    /// keys.
     pub(in crate::kv) fn expire_rejections(&mut self, now: Instant, is_same: bool) {
         if !self.has_refused_keys() || is_same && now >= self.partial.refused_at + MAX_SILENCE {
             self.partial.rejected.clear();
         }
     }
 
-    /// Starts any repairs that are due, with a member whose context page shows that `lacking` writes are missing here.
+    /// Starts any repairs that are due with the sender of a context page. `lacking` is the number of writes in the page
+    /// that this node is missing.
     pub(super) fn repair_partial_view(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, lacking: u64) {
         if lacking == 0 || !self.has_refused_keys() {
             return;

@@ -27,18 +27,19 @@ pub(in crate::kv) const MAX_DOUBLINGS: u32 = 2;
 const MAX_PAGES: u8 = 8;
 /// Maximum number of times that the response timeout doubles.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 2;
-/// Number of new ranges in a response that triggers a request to another member, which may have more writes or be
-/// missing these.
+/// If a response contains this many new ranges, this node also queries another member, which may have further writes or
+/// may be missing the new ones.
 const MANY_UPDATES: u32 = 2;
 /// Size in bytes above which a context is considered large. It does not fit in a datagram.
 const LARGE_CONTEXT: usize = 1536;
-/// How long after a large broadcast of writes more of them are expected.
+/// After a large broadcast of writes, this node expects further such broadcasts for this long.
 #[cfg(feature = "broadcast")]
 const BULK_WRITES_PAUSE: Duration = Duration::from_secs(3);
 /// Number of members sampled when looking for a closer source.
 const NEAR_CANDIDATES: usize = 16;
 
-/// The writers that a context page covers: those after `after`, at least up to `through`.
+/// The range of writers that a context page covers. It starts after the writer `after`, and extends at least to the
+/// writer `through`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Span {
     pub(in crate::kv) after: Option<Identity>,
@@ -60,9 +61,10 @@ impl Span {
 /// The reason for a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reason {
-    /// A fingerprint differs.
+    /// Another member's fingerprint differs from this node's.
     Summary,
-    /// This fingerprint differs under steady writes, so the writes in flight may explain the difference.
+    /// Another member reported this differing fingerprint while the store was being written continuously, so writes in
+    /// flight may explain the difference.
     Steady(u64),
     /// A write from this writer has arrived, but earlier ones are missing.
     Gap(Identity),
@@ -70,7 +72,8 @@ enum Reason {
     Page,
     /// The last response indicated that more writes remain, or some of its packets were lost.
     More,
-    /// The last response contained many new writes. Other members may have more, or be missing these.
+    /// The last response contained many new writes. Other members may have further writes, or may be missing the new
+    /// ones.
     Updates,
 }
 
@@ -88,7 +91,8 @@ struct OpenRequest<P> {
     /// When the response is considered complete or lost.
     until: Instant,
     is_answered: bool,
-    /// Whether the member is known to have writes that are missing here. If not, it may have nothing to send.
+    /// Whether the queried member is known to have writes that this node is missing. If not, it may have nothing to
+    /// send.
     expects_writes: bool,
     /// Number of ranges in the response that contained new writes.
     new_ranges: u32,
@@ -99,7 +103,7 @@ struct OpenRequest<P> {
     expected: Option<Expected>,
 }
 
-/// Writes that the queried member is known to have. If they do not arrive, a packet was lost.
+/// The evidence that the queried member has writes to send. If those writes do not arrive, a packet was lost.
 #[derive(Clone, Copy, Debug)]
 enum Expected {
     /// The last response indicated that more writes remain, or the member's own page listed them.
@@ -127,8 +131,8 @@ pub(in crate::kv) struct Pull<P> {
     after: Option<Identity>,
     /// Whether the keys under `kv.priority` have been requested, or do not need to be.
     has_requested_priority: bool,
-    /// Whether this node is leaving. Its requests show other members which writes they are missing, so they are not
-    /// paced.
+    /// Whether this node is leaving. Its requests are then not rate-limited, because they let other members find out
+    /// which of its writes they are missing.
     is_leaving: bool,
     /// When a large broadcast of writes last made progress.
     #[cfg(feature = "broadcast")]
@@ -136,8 +140,8 @@ pub(in crate::kv) struct Pull<P> {
     /// Whether the broadcast protocol is still downloading payloads.
     #[cfg(feature = "broadcast")]
     pub(in crate::kv) is_fetching_payloads: bool,
-    /// When this node started skipping requests in favour of broadcast. It eventually sends one anyway, in case
-    /// broadcast has lost writes.
+    /// When this node started skipping requests because broadcast was delivering the writes. It eventually sends a
+    /// request anyway, in case broadcast has lost some.
     #[cfg(feature = "broadcast")]
     yields_since: Option<Instant>,
 }
@@ -221,8 +225,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Whether the rate limit for steady writes applies: requests are expensive, and most differences are writes in
-    /// flight.
+    /// Whether requests are rate-limited because the store is being written continuously. Requests are then expensive,
+    /// and most differences are merely writes in flight.
     pub(super) fn is_pull_paced(&self, now: Instant) -> bool {
         self.steady_writes.is_active(now)
             && self.context.size() > LARGE_CONTEXT
@@ -345,7 +349,8 @@ impl<P: Peer> KvState<P> {
             _ => Span { after: self.pull.after.take(), through: None },
         };
         if let Some(near) = (reason == Reason::More).then(|| nearer_member(cx, &with)).flatten() {
-            // Fall back to the distant member if the nearby one has nothing.
+            // Query the nearby member first, and schedule a request to the distant one in case the nearby member has
+            // nothing to send.
             self.pull.after = span.after;
             self.pull.next = Some(NextRequest { with, at: cx.now, reason: Reason::Updates });
             return self.ask(cx, near, span, false, None);
@@ -428,8 +433,8 @@ impl<P: Peer> KvState<P> {
         self.intents.push(cx.stats, to, Intent::Context { reply, span });
     }
 
-    /// Handles a page that was truncated after the writer `last`. The next page is sent immediately if the request has
-    /// pages left. Otherwise it is sent later, provided that this page reveals no difference.
+    /// Handles a context page that was truncated after the writer `last`. The next page is sent immediately if the
+    /// request may send more pages. Otherwise it is sent later, and only if this page reveals no difference.
     pub(in crate::kv) fn on_truncated_page(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, last: Identity, reply: bool) {
         let until = cx.now + self.timeout_with_backoff(cx, &to.addr);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == to.addr) {
@@ -449,8 +454,10 @@ impl<P: Peer> KvState<P> {
         self.pull.after = Some(last);
     }
 
-    /// Handles a page from another member. If this node has queried that member, any writes will follow the page
-    /// directly, so the timeout drops its backoff, which can reach a minute after a period of high latency.
+    /// Handles a context page from another member.
+    ///
+    /// If this node has queried that member, any writes will arrive right after the page, so the response timeout is
+    /// shortened by removing its backoff. With backoff, the timeout can reach a minute after a period of high latency.
     pub(in crate::kv) fn record_page(&mut self, cx: &Cx<'_, P>, from: &P) {
         let until = cx.now + packet_timeout(cx, from);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) {
@@ -465,8 +472,8 @@ impl<P: Peer> KvState<P> {
         if self.are_writes_arriving(cx, from.addr) {
             return;
         }
-        // After an overload, the timeout can be several seconds. A speculative request must not block this one for that
-        // long.
+        // After an overload, the response timeout can be several seconds. Do not wait that long for an outstanding
+        // request whose target may have nothing to send.
         let may_come = |open: &OpenRequest<P>| {
             open.is_answered || open.expects_writes || cx.now < self.pull.last + response_timeout(cx, &open.with) * 2
         };

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// Writes count as steady until none has been pushed for this long.
+/// Writes count as steady (continuous) until no write has been pushed for this long.
 const QUIET_TIME: Duration = Duration::from_secs(1);
 /// The delay that each byte of a request adds under steady writes, and the maximum total delay.
 const PAUSE_PER_BYTE: Duration = Duration::from_millis(2);
@@ -17,7 +17,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(in crate::kv) struct SteadyWrites {
     until: Instant,
-    /// The limit is suspended until this time, because a joining member may be waiting for this node's context.
+    /// The rate limit is suspended until this time, because a joining member may be waiting for this node's causal
+    /// context.
     joining_until: Instant,
     paused_until: Instant,
 }

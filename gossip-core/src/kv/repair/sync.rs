@@ -23,15 +23,16 @@ use crate::time::Instant;
 use crate::wire::kv::{ContextPage, Entry, Previous, Seen, State};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Maximum number of datagrams in the response to a page. `FRAMES_PER_PAGE` is the equivalent for frames, the first of
-/// which is empty (see [`super::streamed_response`]).
+/// Maximum number of datagrams in the response to a context page. `FRAMES_PER_PAGE` is the corresponding limit for a
+/// response over a stream, whose first frame is empty (see [`super::streamed_response`]).
 pub(in crate::kv) const PACKETS_PER_PAGE: u8 = 12;
 const FRAMES_PER_PAGE: u8 = 5;
-/// Maximum number of versions in a small difference. Roughly this many fit in the datagrams of one response.
+/// A difference of at most this many versions counts as small. Roughly this many fit in the datagrams of one response.
 const MANY_VERSIONS: u64 = 64;
-/// Maximum number of bytes that a page spends on one writer's ranges after a gap.
+/// Maximum encoded size, in bytes, of the counter ranges that follow the first gap in one writer's writes.
 pub(in crate::kv) const MAX_GAP_BYTES: usize = 96;
-/// Number of differing pages after which the keys are also compared.
+/// A key-by-key comparison starts after this many context pages whose sender had a different fingerprint even though
+/// neither side was missing many writes.
 const PAGES_PER_COMPARISON: u32 = 16;
 /// Maximum number of ranges in the response to a page.
 pub(in crate::kv) const MAX_RANGES: usize = 128;
@@ -45,12 +46,14 @@ pub(crate) struct DeltaIntent {
     pub(in crate::kv) ranges: SmallVec<[Range; 2]>,
     /// Maximum number of packets.
     pub(in crate::kv) packets: u8,
-    /// Whether the receiver is missing more than these ranges.
+    /// Whether the receiver is missing further writes in addition to these ranges.
     pub(in crate::kv) more: bool,
 }
 
-/// Moves a random number of the first range's newest writes to the front. Otherwise, a member that rejects the oldest
-/// writes would be sent only those, repeatedly. Each order of magnitude of the number is equally likely.
+/// Reorders the ranges so that a random number of the first range's newest writes are sent first.
+///
+/// Otherwise, a member that rejects the oldest writes would be sent the same writes in every response. The number is
+/// chosen so that each order of magnitude is equally likely.
 fn start_with_newest<P>(cx: &mut Cx<'_, P>, ranges: &mut SmallVec<[Range; 2]>) {
     let (writer, first, last) = ranges[0];
     let Some(magnitudes) = (last - first).checked_ilog2() else { return };
@@ -159,7 +162,8 @@ impl<P: Peer> KvState<P> {
         // behind.
         if lacking.max(versions) <= MANY_VERSIONS {
             self.mismatched_pages = self.mismatched_pages.wrapping_add(1);
-            // The difference is in another page, and there may be many pages.
+            // This page shows no missing writes, so the difference must be in another page. There may be many pages to
+            // search, so compare keys instead.
             let is_elsewhere =
                 lacking + versions == 0 && (page.cut || page.after.is_some()) && !self.is_pull_paced(cx.now);
             let is_same = page.fingerprints.0 == self.context.fingerprint();
@@ -185,7 +189,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Queues the ranges that are missing from a page. `more` means that further ranges are missing too.
+    /// Queues a response with the ranges of writes that the sender of a context page is missing. `more` means that it
+    /// is missing further ranges too.
     fn answer_page(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -205,7 +210,8 @@ impl<P: Peer> KvState<P> {
         self.intents.push(cx.stats, to, Intent::Delta(DeltaIntent { ranges, packets, more }));
     }
 
-    /// Drops the ranges of these writers that are queued for a member, because its new page supersedes the old request.
+    /// Drops the ranges queued for `member` whose writers are in `span`, because the member's new page supersedes its
+    /// earlier request.
     fn withdraw_answers(&mut self, member: &P, span: Span) {
         self.intents.retain(|to, intent| match intent {
             Intent::Delta(delta) if to.addr == *member => {
@@ -216,7 +222,8 @@ impl<P: Peer> KvState<P> {
         });
     }
 
-    /// Chooses the lane for a response. Large differences use the stream, unless the previous frames are lost or late.
+    /// Chooses whether to send a response in datagrams or over the stream. Large differences use the stream, unless the
+    /// previous frames are lost or late.
     fn answer_target(&mut self, cx: &mut Cx<'_, P>, to: &P, ranges: &[Range], versions: u64) -> Target<P> {
         if versions <= MANY_VERSIONS || self.frames_in_flight.is_awaited(cx.now, to, ranges) {
             return Target::to(to.clone());
@@ -235,8 +242,10 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Merges the context of a member that holds the same entries and tombstones. Writes that only that member has seen
-    /// have no surviving entry there. It may have dropped them locally, so they are marked as doubted here.
+    /// Merges the causal context of a member that holds the same entries and tombstones as this node.
+    ///
+    /// That member has no entries for the writes that only it has seen. It may have dropped them locally instead of
+    /// seeing them superseded, so this node marks them as in doubt.
     fn merge_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         self.inspect_page(cx, from, page);
         for seen in page.writers.iter() {
@@ -272,8 +281,9 @@ impl<P: Peer> KvState<P> {
         let is_opening = is_frame && intent.packets == FRAMES_PER_PAGE;
         let stream = row.and_then(|row| cx.table.stream(row));
         if is_opening && stream.is_some_and(|stream| stream.in_pieces_at == Some(cx.now)) {
-            // Frames would be split into datagrams and overflow a low-bandwidth link, so use the datagram lane. This
-            // short frame prompts the member to connect in time for the next response.
+            // Without a connection, frames would be split into datagrams and overflow a low-bandwidth link, so send the
+            // response as ordinary datagrams. This short frame prompts the member to connect in time for the next
+            // response.
             self.piggyback_on_probe(cx, packet);
             intent.packets = PACKETS_PER_PAGE;
             return self.intents.push(cx.stats, Target { lane: Lane::Datagram, ..to.clone() }, Intent::Delta(intent));
@@ -301,7 +311,8 @@ impl<P: Peer> KvState<P> {
     fn write_ranges(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: &mut DeltaIntent, packet: &mut Writer<'_>) {
         let DeltaIntent { ref mut ranges, packets, more } = *intent;
         let (mut done, mut passed_over, mut empty) = (0, 0, packet.len());
-        // A counter may contain thousands of writers, and one announcement covers them all.
+        // Announce each large key only once. A counter may contain the writes of thousands of writers, and one
+        // announcement covers them all.
         let mut announced = gossip_crdt::Context::new();
         while let Some((writer, first, last)) = ranges.get(done).copied() {
             if cfg!(feature = "values") && announced.contains(&Dot::new(writer, last)) {

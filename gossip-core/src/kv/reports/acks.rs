@@ -103,7 +103,7 @@ struct Asked {
     writes: usize,
     /// When to send the next request.
     due: Instant,
-    /// Number of requests since the member was last sent new writes.
+    /// Number of requests sent to the member since it was last sent new writes.
     tries: u32,
     /// Whether a request is outstanding.
     open: bool,
@@ -234,7 +234,8 @@ impl PendingAcks {
         }
     }
 
-    /// Stops waiting for one write from the members that have not acknowledged it.
+    /// Stops waiting for the members that have not acknowledged a write. `members` is that write's acknowledgement
+    /// list.
     fn release(&mut self, members: &[(NodeId, bool)]) {
         for (id, _) in members.iter().filter(|(_, has)| !*has) {
             self.release_one(*id, 1);

@@ -39,11 +39,12 @@ pub(in crate::kv) struct Report {
     begun: Instant,
     pub(in crate::kv) deadline: Instant,
     differences: BTreeMap<Key, KeyDifference>,
-    /// Keys to send once all of the other member's entries have arrived. If they were sent earlier, it would merge them
-    /// before responding, which would hide the difference.
+    /// The keys to send once all of the other member's entries have arrived. If they were sent earlier, the other
+    /// member would merge them before responding, which would hide the difference.
     ours: Vec<Slot>,
     is_sent: bool,
-    /// The writes with which the other member announced large keys. It announces each sibling separately.
+    /// The writes that identify the large keys that the other member has announced. Each sibling (concurrent value) is
+    /// announced separately.
     announced: BTreeSet<Dot<Identity>>,
     round: Round,
     way: Option<Way>,
@@ -64,7 +65,7 @@ struct KeyDifference {
 /// One round of a comparison.
 #[derive(Debug)]
 struct Round {
-    /// Starts at 1.
+    /// The number of the round, starting at 1.
     number: u8,
     /// Minimum number of keys expected from the other member. `named` counts those that have arrived.
     expected: usize,
@@ -283,8 +284,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Once all differing keys are known, sends the other member those that it is missing. The comparison ends shortly
-    /// afterwards.
+    /// Once all differing keys are known, sends the other member the keys that it is missing. The comparison ends
+    /// shortly afterwards.
     pub(in crate::kv) fn end_diff_if_named(&mut self, cx: &mut Cx<'_, P>) {
         let Some(running) = &mut self.comparison.running else { return };
         let Some(report) = &mut running.report else { return };
@@ -305,8 +306,9 @@ impl<P: Peer> KvState<P> {
         self.send_states(cx, to, ours);
     }
 
-    /// Handles a timeout after reconciliation has finished. This ends the comparison, requests the missing keys again,
-    /// or starts another round to find out how many there are.
+    /// Handles a timeout while waiting for the other member's keys after reconciliation. Depending on the progress,
+    /// this ends the comparison, requests the missing keys again, or starts another round to find out how many keys are
+    /// missing.
     pub(in crate::kv) fn ask_for_names(&mut self, cx: &mut Cx<'_, P>) {
         let Some(running) = &mut self.comparison.running else { return };
         let Some(report) = &mut running.report else { return };

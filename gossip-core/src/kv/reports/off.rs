@@ -15,11 +15,11 @@ use crate::protocol::{Cx, Source};
 use crate::time::Instant;
 use crate::wire::kv::Seen;
 
-/// Uninhabited, because no comparison has a report.
+/// A placeholder without values, because comparisons produce no reports in this build.
 #[derive(Debug)]
 pub(in crate::kv) enum Report {}
 
-/// Always empty.
+/// A placeholder that is always empty, because writes cannot be awaited in this build.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct PendingAcks(());
 

@@ -8,7 +8,7 @@ use gossip_reconcile::Way;
 use crate::identity::NodeId;
 use crate::kv::{Scope, Version};
 
-/// Size in bytes of the tag and length of almost any section.
+/// Size in bytes of a section's header (its tag and length). This is exact for almost all sections.
 const SECTION_HEAD: usize = 3;
 
 /// Identifies a comparison between this node and another member.

@@ -22,9 +22,10 @@ use crate::kv::{KvMut, KvState, Scope, WriteOptions};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// The interval at which a full ledger is rewritten, so that its recorded age keeps advancing.
+/// The interval at which a ledger that has reached its size limit is rewritten, so that the age recorded in it keeps
+/// advancing.
 const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-/// The mean delay between successive members' turns to rewrite a ledger.
+/// Members take turns rewriting a ledger. This is the mean delay between one member's turn and the next.
 const TURN_PER_MEMBER: Duration = Duration::from_secs(10);
 /// Maximum number of writers whose keys are examined in one scan.
 const MAX_SCANNED: usize = 64;
@@ -42,7 +43,7 @@ fn is_near_size_limit<P>(cx: &Cx<'_, P>, tracked: &TrackedKey) -> bool {
     tracked.value_bytes - uncounted > max_value(cx) / 4 * 3
 }
 
-/// Returns the size of departed writers' totals that justifies rewriting the whole ledger.
+/// Returns how many bytes of departed writers' totals must accumulate before it is worth rewriting the whole ledger.
 fn batch_bytes<P>(cx: &Cx<'_, P>) -> usize {
     (max_value(cx) / 4).min(2048).min(max_ledger_bytes(cx.config) / 4)
 }
@@ -60,8 +61,8 @@ impl<P: Peer> KvState<P> {
         item.content().census(&self.writer_identity(*cx.me), &|_| true)
     }
 
-    /// Returns the number of bytes by which a key may exceed `kv.max_value` while it waits for its first ledger to
-    /// free that space.
+    /// Returns the number of bytes by which a key may exceed `kv.max_value` until its first ledger is written and frees
+    /// that space.
     pub(in crate::kv) fn reserve_bytes(&self, cx: &Cx<'_, P>, item: &Item) -> usize {
         let me = self.writer_identity(*cx.me);
         let gone = item.content().census(&me, &|writer| has_departed(cx, me, *writer));
@@ -132,16 +133,16 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Checks how a merge has affected a key's counter totals. Switches to a new writer identity if one of this node's
-    /// totals was lost or has reappeared, and detects an absence beyond the horizon.
+    /// totals was lost or has reappeared. Also detects whether this node was disconnected for longer than `HORIZON`.
     pub(in crate::kv) fn compare_totals(&mut self, cx: &Cx<'_, P>, before: &Item, after: &Item) {
         let me = self.writer_identity(*cx.me);
         let totals_before = totals_of(before, me);
         let totals_after = totals_of(after, me);
-        // A lost total may be in a ledger that has not arrived yet. If this writer restarted from zero, its new total
-        // would overwrite that one.
+        // A lost total may have moved into a ledger that has not arrived yet. If this writer counted from zero again,
+        // its new total would overwrite the one in the ledger.
         let is_lost = |total| totals_after.binary_search(total).is_err() && !after.content().has_removed(total);
-        // This writer may have counted past a total that has reappeared, in which case its next total would conflict
-        // with that one.
+        // If an old total has reappeared, this writer may already have counted beyond it, and its next total would then
+        // conflict with the old one.
         let is_back = |total| totals_before.binary_search(total).is_err();
         if totals_before.iter().any(is_lost) || totals_after.iter().any(is_back) {
             self.salts.advance();
@@ -174,8 +175,8 @@ impl<P: Peer> KvState<P> {
             return true;
         }
 
-        // A ledger's age advances by the time for which its writer has known it, so recently started members wait
-        // longest.
+        // Rewriting a ledger increases its recorded age by the time for which the writing member has known it. Recently
+        // started members would add little, so they wait longest.
         let is_new_member = tracked.since < self.retirement.started_at + RESTART_TIME;
         let half = batch_bytes(cx) / 2;
         let margin = half * usize::from(is_new_member) + ((half * draw as usize) >> 16);

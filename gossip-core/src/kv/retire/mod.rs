@@ -30,8 +30,8 @@ use crate::config::Config;
 use crate::identity::NodeId;
 use crate::time::Instant;
 
-/// The retention period for retired writers. Every write must reach a member within this time for that member to rejoin
-/// safely.
+/// How long information about retired writers is retained. A disconnected member can only rejoin safely if every write
+/// reaches it within this time.
 pub(super) const HORIZON: Duration = Duration::from_secs(30 * 24 * 3600);
 /// The size limit of a key's ledgers, in bytes per writer allowed by `kv.max_writers`. A counter's entry takes
 /// about 14 bytes.
@@ -62,9 +62,10 @@ pub struct Writers {
     pub max_ledger_bytes: usize,
     /// A member running version 0.1.3 or older, whose presence prevents writers from being retired.
     pub waits_for: Option<NodeId>,
-    /// When this node detected that it had been disconnected for so long that other members have discarded retired
-    /// writers that it may still know. The node has kept all of its data, so it may have resurrected deleted keys and
-    /// counted old increments twice.
+    /// When this node detected that it had been disconnected for longer than retired writers are retained.
+    ///
+    /// Other members have discarded retired writers that this node may still know. The node has kept all of its data,
+    /// so it may have resurrected deleted keys and counted old increments twice.
     pub missed_horizon_at: Option<Instant>,
 }
 
@@ -78,8 +79,8 @@ struct TrackedKey {
     ledger_bytes: usize,
     /// The size of the key's content, excluding ledgers. Older members count all of it towards `kv.max_value`.
     value_bytes: usize,
-    /// The size of the counters' start records. Like `reserve_bytes`, it is a part of `value_bytes` that this node
-    /// does not count towards the limit.
+    /// The size of the counters' start records, which mark where each writer began counting. Like `reserve_bytes`, it
+    /// is included in `value_bytes`, but this node does not count it towards the limit.
     start_bytes: usize,
     reserve_bytes: usize,
     /// Whether the key has anything to compact: totals outside its ledgers, or concurrent ledgers.
@@ -93,8 +94,8 @@ pub(super) struct RetirementState {
     /// The earliest time of the next check for writers to retire. No timer is set for it.
     check_at: Instant,
     pub(super) version_check: VersionCheck,
-    /// The highest retirement record number that this node had restored from disk or had seen at `sampled_at`.
-    /// `None` if the node had no state then.
+    /// The highest retirement record number that this node knew at `sampled_at`, including records restored from disk.
+    /// `None` if the node had seen no writes at that time.
     known_record: Option<u64>,
     sampled_at: Instant,
     missed_horizon_at: Option<Instant>,

@@ -18,13 +18,13 @@ use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 
-/// Minimum interval between version queries outside of a cluster-wide version check.
+/// Minimum interval between queries for a single member's software version, outside of a cluster-wide version check.
 const QUERY_INTERVAL: Duration = Duration::from_secs(10);
-/// The number of probe intervals between samples of the latest record number. This is longer than a member needs to
-/// catch up.
+/// The number of probe intervals between samples of the latest record number. This leaves a member more than enough
+/// time to catch up between samples.
 const SAMPLE_PROBES: u32 = 600;
-/// Each member delays its checks by a random offset. In a large cluster, about eight members have an offset below this
-/// many milliseconds.
+/// The threshold, in milliseconds, below which a member's turn to check counts as early. Each member delays its checks
+/// by a random offset, and in a large cluster about eight members have an offset below this value.
 const EARLY_TURN_MS: u64 = 8192;
 /// Maximum number of writers that are kept active because some of their writes are in doubt.
 const MAX_DOUBTED_WRITERS: usize = 1024;
@@ -92,7 +92,7 @@ impl<P: Peer> KvState<P> {
         self.context.keep_retired(cx.hashes, self.retirement.version_check.legacy_member.is_some());
     }
 
-    /// Queries one member's version, unless any member was queried recently.
+    /// Queries one member's software version, unless any member was queried recently.
     pub(in crate::kv) fn request_version(&mut self, cx: &mut Cx<'_, P>, member: NodeId) {
         let Some(index) = cx.table.find(member).filter(|_| cx.now >= self.retirement.version_check.ask_at) else {
             return;
@@ -126,7 +126,7 @@ impl<P: Peer> KvState<P> {
             self.sample_records(cx);
         }
         // Stagger the checks so that about one member per second runs one, which avoids duplicate work. The interval
-        // also grows with the number of writers, because the cost of a check does.
+        // also grows with the number of writers, because more writers make a check more expensive.
         let turn = (u64::from(self.salts.first) * cx.table.live().len() as u64) >> 6;
         self.retirement.check_at = cx.now + Duration::from_millis(500 + turn + self.context.writers() as u64 / 16);
         if self.is_low_on_writer_slots(cx) {
@@ -158,7 +158,7 @@ impl<P: Peer> KvState<P> {
     /// Returns a new retirement record if enough departed writers are no longer referenced by any key.
     fn next_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
         let referenced = self.store.referenced_writers();
-        // Retire at least two writers, because the record itself keeps one writer active.
+        // Retire at least two writers, because writing the record keeps this node's own writer active.
         let mut needed = (writer_slots(cx).saturating_sub(referenced) / 3).clamp(2, MAX_RUNS);
         if self.context.writers() < referenced + needed || self.context.records.all.len() >= max_records(cx) {
             return None;
@@ -189,8 +189,8 @@ impl<P: Peer> KvState<P> {
         (needed == 0 && !builder.is_empty()).then(|| Blob::from(&*builder.finish(&self.context.records)))
     }
 
-    /// Returns the oldest record without a TTL if it is time to let it expire: either the later records already list as
-    /// many writers as this node has slots for, or there are too many records.
+    /// Returns the oldest record without a TTL if that record should now expire. This is the case if there are too many
+    /// records, or if the later records already list as many writers as this node has slots for.
     fn surplus_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
         let mut oldest: Option<&Record> = None;
         let mut records = 0;
@@ -217,8 +217,8 @@ impl<P: Peer> KvMut<'_, P> {
     pub(crate) fn retire_writers(&mut self) {
         let expects_members = self.state.is_joining || self.membership.absent_members() > 0;
         let misses_members = expects_members && self.cx.now < self.state.retirement.started_at + RESTART_TIME;
-        // The missing members may run an older version. Records do not harm such members, so a node that has run out of
-        // writer slots does not wait for them.
+        // Wait for the missing members, because they may run an older version. A node that has run out of writer slots
+        // does not wait, since retirement records do not harm older members.
         let may_wait = self.state.is_joining || self.state.context.writers() < writer_slots(&self.cx);
         if self.check_running().is_err() || misses_members && may_wait {
             return self.state.retirement.version_check.cancel();

@@ -1,9 +1,9 @@
 //! Detects members of version 0.1.3 or older, which do not support writer retirement. Before it retires writers, a node
 //! runs a *version check* that queries all live members.
 //!
-//! The query is a request for a receipt for [`VERSION_PROBE`], a writer that does not exist. An older member correctly
-//! responds that it has seen no writes from that writer, whereas a newer one claims to have seen the first. A
-//! member without a key-value store does not respond.
+//! The query requests a *receipt* (the list of a writer's writes that a member has seen) for [`VERSION_PROBE`], a
+//! writer that does not exist. An older member correctly responds that it has seen no writes from that writer, whereas
+//! a newer member claims to have seen the write with counter 1. A member without a key-value store does not respond.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,7 +12,7 @@ use crate::identity::{Identity, NodeId};
 use crate::time::Instant;
 
 pub(in crate::kv) const VERSION_PROBE: Identity = Identity::new(NodeId::from_bytes([0; 16]), 1);
-/// How long a stopped member is expected to take, at most, to restart.
+/// The longest time that a stopped member is expected to need to restart.
 pub(super) const RESTART_TIME: Duration = Duration::from_secs(600);
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 const MEMBERS_PER_ROUND: usize = 128;

@@ -148,8 +148,8 @@ impl<P: Peer> KvState<P> {
         self.pull.bulk_writes_at = broadcast.last_bulk_writes();
         self.pull.is_fetching_payloads = broadcast.is_fetching_payloads();
 
-        // Continue downloading large keys. A key can wait while a large broadcast from its writer is being received,
-        // because that message probably contains it.
+        // Continue downloading large keys. A key's download is deferred while a large broadcast from its writer is
+        // being received, because that message probably contains the key.
         self.request_more_parts(cx, |cx, writer| broadcast.is_arriving_in_parts(cx, writer, TOPIC));
 
         if Self::uses_broadcast(cx) && self.poll_flush_due(cx) {
@@ -177,7 +177,7 @@ impl<P: Peer> KvState<P> {
             return false;
         }
 
-        // Unsent writes without a timer are those that the node kept while it was alone.
+        // If there are unsent writes but no timer, the node held them back while it knew no other member.
         has_timer_expired || (self.push_at.is_none() && unsent_writes > 0)
     }
 

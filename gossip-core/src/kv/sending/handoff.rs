@@ -17,8 +17,8 @@ pub(crate) struct WriteHandoff {
     last_counter: u64,
     /// The targets that have confirmed all writes up to `last_counter`.
     confirmed_targets: TargetSet,
-    /// Whether this round has started anti-entropy with a target. One is enough, because the targets forward the
-    /// writes.
+    /// Whether this round has started anti-entropy with a target. One target per round is enough, because the targets
+    /// forward the writes.
     has_started_repair: bool,
 }
 

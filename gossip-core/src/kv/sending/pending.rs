@@ -98,8 +98,8 @@ impl PendingChanges {
 
         // An unsent write of this node cannot be a base, because no other member has it.
         let is_unsent = |dot: &Dot<Identity>| dot.writer == write.writer && dot.counter >= change.first_counter;
-        // Receivers may have dropped an expired entry. They must also be able to recognise a deletion, so that it does
-        // not affect the TTL.
+        // Send the whole key if it had expired, because receivers may have dropped it. A deletion is also sent in full,
+        // so that receivers recognise it as one and do not let it affect the TTL.
         let needs_whole_key = before.is_expired || after.is_deletion() || !after.is_visible() && before.has_ttl;
         if needs_whole_key || self.by_key.len() == MAX_TRACKED_KEYS || change.base.iter().any(is_unsent) {
             return;
@@ -119,7 +119,8 @@ impl PendingChanges {
         is_at_least(item, bytes.len() + 1).then_some(bytes)
     }
 
-    /// Removes the changes whose writes all have a counter up to `sent_through`.
+    /// Removes the changes that have been broadcast completely, meaning that none of their writes has a counter above
+    /// `sent_through`.
     pub(in crate::kv) fn remove_sent(&mut self, sent_through: u64) {
         self.by_key.retain(|_, change| change.last_counter > sent_through);
     }
