@@ -81,7 +81,7 @@ counters! {
     relay_searches: "relay_searches_total",
     /// Pings sent, including retries.
     probes: "probes_total",
-    /// Probes in which the target responded to neither direct nor indirect pings.
+    /// Probes that led to a suspicion, because the target responded to neither direct nor indirect pings.
     probes_failed: "probes_failed_total",
     /// Suspicions that this node raised.
     suspicions: "suspicions_total",

@@ -141,7 +141,7 @@ mod tests {
         assert_eq!(told, [false, false, true, false, false]);
         assert!(refutations.is_flapping(at(5619)) && !refutations.is_flapping(at(5620)));
         refutations.record(at(5700));
-        assert!(refutations.take_flapping_report(), "it flaps anew");
+        assert!(refutations.take_flapping_report(), "the member starts flapping again");
     }
 
     #[test]
