@@ -31,7 +31,8 @@ const WRITER_BYTES: usize = 200;
 const HISTORY_FACTOR: usize = 4;
 /// Minimum memory per key: its slots in the store's lists and indexes, including spare capacity.
 pub(crate) const KEY_SLOT_BYTES: usize = 24 * size_of::<usize>();
-/// Combined memory of one entry in each table of in-flight operations that can be full simultaneously.
+/// Memory needed per unit of `Budget::rows`: the size of one entry, summed over all tables of in-flight operations that
+/// can be full at the same time.
 const ROW_BYTES: usize = 600;
 const MIN_ROWS: usize = 16;
 /// Minimum number of bytes per unit of weight.
@@ -110,18 +111,18 @@ impl Budget {
         self.events.is_some()
     }
 
-    /// Whether the tables are at their minimum size. Even that size can exceed their share of the budget, so they
-    /// cannot all keep spare capacity.
+    /// Whether the tables are at their minimum size. At that size they can still exceed their share of the budget, so
+    /// they must release spare capacity.
     pub(crate) fn is_tight(&self) -> bool {
         self.rows == MIN_ROWS
     }
 
-    /// Applies the budget to the limit of a table whose entries use about a hundred bytes.
+    /// Returns `limit`, lowered to fit the budget, for a table whose entries use about a hundred bytes each.
     pub(crate) fn cap(&self, limit: usize) -> usize {
         limit.min(self.rows)
     }
 
-    /// Applies the budget to the limit of a table whose entries use only a few words.
+    /// Returns `limit`, lowered to fit the budget, for a table whose entries use only a few machine words each.
     #[cfg(any(feature = "broadcast", feature = "kv"))]
     pub(crate) fn cap_small(&self, limit: usize) -> usize {
         limit.min(self.rows.saturating_mul(4))

@@ -71,7 +71,8 @@ pub enum CommandError {
     UnknownMember,
     /// The member is down or has left.
     NotLive,
-    /// This node does not consider the member down. If it were marked as left, it would rejoin immediately.
+    /// The member cannot be forced to leave, because this node does not consider it down. A live member that is marked
+    /// as left would rejoin immediately.
     NotDown,
     /// The port number is too high.
     UnknownPort {

@@ -61,9 +61,9 @@ pub enum Event<P> {
         /// The address that this node advertises.
         advertised: P,
     },
-    /// The path MTU to a peer is too small for full-size datagrams, so the node sends it smaller ones for ten minutes.
-    /// Messages that cannot be split may not reach the peer. To fix this, lower `transport.datagram_mtu` on all
-    /// members.
+    /// The path MTU to a peer is too small for full-size datagrams, so the node sends smaller datagrams to that peer
+    /// for ten minutes. Messages that cannot be split may not reach the peer. To fix this, lower
+    /// `transport.datagram_mtu` on all members.
     NarrowPath {
         /// The peer's address.
         peer: P,
@@ -103,8 +103,8 @@ pub enum Event<P> {
     /// A broadcast message, delivered once.
     #[cfg(feature = "broadcast")]
     Broadcast(Message),
-    /// No member acknowledged one of this node's broadcast messages despite retransmission, or there are no members to
-    /// send it to. Members that join or recover while the message is cached still receive it; see
+    /// A broadcast message from this node remains unacknowledged: no member responded despite retransmission, or there
+    /// are no members to send it to. Members that join or recover while the message is cached still receive it; see
     /// [`crate::broadcast::Broadcasts::delivery`]. Reported once per message.
     #[cfg(feature = "broadcast")]
     Unacknowledged(MessageId),
@@ -122,7 +122,8 @@ pub enum Event<P> {
         /// The last sequence number that may be missing.
         last: u64,
     },
-    /// A coverage survey for a message has finished, because it reached the requested share of members or timed out.
+    /// A coverage survey for a message has finished, because the message has reached the requested share of members or
+    /// the survey timed out.
     #[cfg(feature = "broadcast")]
     Coverage(MessageId, Coverage),
     /// A direct message, delivered once.
@@ -172,7 +173,7 @@ pub enum Event<P> {
     Lagged(u64),
     /// This node has stopped applying backpressure for a slow member or one of its readers, which is now missing
     /// messages. The event is not repeated until that member has missed none for five minutes.
-    /// [`crate::broadcast::Broadcasts::laggards`] has the count.
+    /// [`crate::broadcast::Broadcasts::laggards`] reports how many messages it has missed.
     #[cfg(feature = "broadcast")]
     LeftBehind(NodeId),
     /// [`crate::Node::access_status`] has changed. Persist [`crate::Node::saved_access`] now.

@@ -81,8 +81,8 @@ pub(crate) struct Source<'a, P> {
     pub(crate) sender: Identity,
     /// The sender's index in the member table, if it is listed.
     pub(crate) row: Option<MemberIndex>,
-    /// Maximum length of a response, or `None` for the address of a known member. For any other address it is the
-    /// length of the request, which prevents amplification attacks.
+    /// Maximum length of a response, or `None` (no limit) if the packet came from a known member's address. For any
+    /// other address, the limit is the length of the request, which prevents amplification attacks.
     pub(crate) max_answer: Option<u32>,
     /// The lane on which the packet arrived.
     pub(crate) lane: Lane,
@@ -112,8 +112,8 @@ impl<P: Peer> Target<P> {
         Self { addr, lane: Lane::Datagram, max_len: None, row: None }
     }
 
-    /// Targets a member with a datagram. It is encrypted for that member, even if another one advertises the same
-    /// address.
+    /// Targets a member with a datagram. The datagram is encrypted for that member, even if another member advertises
+    /// the same address.
     pub(crate) fn member(table: &Table<P>, row: MemberIndex) -> Self {
         Self { row: Some(row), ..Self::to(table.row(row).addr.clone()) }
     }

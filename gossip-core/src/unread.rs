@@ -1,8 +1,8 @@
 //! Backpressure accounting for one consumer (*reader*) of messages, shared by the node's event queue and the drivers.
 //!
 //! A reader is *awaited* once it has read its first message, and for as long as it keeps making progress. Publishers
-//! slow down for an awaited reader, and its queue accepts in-flight messages even when full. Any other reader loses the
-//! messages that do not fit.
+//! slow down for an awaited reader, and its queue accepts in-flight messages even when full. A reader that is not
+//! awaited loses the messages that do not fit into its queue.
 
 use core::time::Duration;
 

@@ -66,14 +66,14 @@ pub struct BroadcastConfig {
     /// number of digits in the member count, as in memberlist.
     pub transmits: u16,
     /// In `rumour` mode, a member stops gossiping a message once this many receivers already had it. In
-    /// `median_counter` mode, this is both the counter's maximum and the number of rounds after it is reached. 1 to 32,
-    /// default 3.
+    /// `median_counter` mode, this is both the maximum of a message's counter and the number of rounds for which the
+    /// message is still gossiped after its counter reaches that maximum. 1 to 32, default 3.
     pub rumour_counter: u8,
     /// Whether members compare their messages during probes and pull the ones that they missed. Without repair, missed
     /// messages are never recovered, so disable it only for measurements. Default true.
     pub repair: bool,
     /// Number of low-latency neighbours that a node selects: 1 to 4, default 2. Other members also select this node, so
-    /// it has about twice as many links.
+    /// it ends up with about twice as many links as it selects.
     pub near_neighbours: usize,
     /// Number of additional neighbours that a node selects at random: 1 to 4, default 1. They keep the overlay
     /// connected and reduce its diameter.
@@ -83,12 +83,12 @@ pub struct BroadcastConfig {
     pub max_neighbours: usize,
     /// Number of random members whose round-trip time is measured to find nearby neighbours: 8 to 1 024, default 64.
     pub candidates: usize,
-    /// The minimum age at which a message is included in anti-entropy, because newer ones may still be in flight. It is
-    /// doubled as often as necessary on high-latency networks. Default 400 ms.
+    /// How old a message must be before anti-entropy includes it, because newer messages may still be in flight. On
+    /// high-latency networks, the node doubles this delay as often as necessary. Default 400 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub announce_after: Duration,
-    /// How long messages are cached for members that missed them. The effective value is at least 8 times the minimum
-    /// age for anti-entropy. A member that is partitioned for longer misses messages. Default 150 s.
+    /// How long messages are cached for members that missed them. The effective value is at least 8 times the effective
+    /// value of `announce_after`. A member that is partitioned for longer misses messages. Default 150 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub history: Duration,
     /// Maximum size of the message cache in bytes: at least 64 KiB, default 4 MiB. When it is full, the oldest messages
@@ -101,9 +101,9 @@ pub struct BroadcastConfig {
     /// Maximum total size of the cached large payloads (those that do not fit in a datagram), including incomplete
     /// ones: at least 64 KiB, default 64 MiB. A single payload may use up to half of it.
     ///
-    /// At the limit, payloads that have not been requested recently are evicted. If there are none, downloads are
-    /// deferred and the node's own large payloads are rejected. The node's own payloads are also rejected once they use
-    /// seven eighths of the limit. One download can always proceed, even if it exceeds the limit.
+    /// At the limit, payloads that have not been requested recently are evicted. If no payload can be evicted,
+    /// downloads are deferred and the node's own large payloads are rejected. The node's own payloads are also rejected
+    /// once they use seven eighths of the limit. One download can always proceed, even if it exceeds the limit.
     pub bulk_bytes: usize,
     /// Backpressure threshold: the application's messages are rejected as busy while more than this many bytes are
     /// queued for any one neighbour. Messages from other members are still forwarded. At least 16 KiB, default 1 MiB,

@@ -41,12 +41,12 @@ pub struct KvConfig {
     /// requested again once there is capacity. Restoring a snapshot ignores the limit. Set reconciliation uses another
     /// four bytes per entry, between 1 KiB and 32 KiB in total.
     pub max_entries: usize,
-    /// Maximum number of writers tracked, in addition to `membership.max_members`: at least 16, default 65 536. Each
+    /// How many more writers than `membership.max_members` the store can track: at least 16, default 65 536. Each
     /// generation of a member is a separate writer and uses about 100 bytes.
     ///
     /// At the limit, the first write of a new generation fails with `TooManyWriters`. A departed writer is retired once
-    /// no key holds its values. Each counter key may use 32 times this number of bytes for the contributions of retired
-    /// writers.
+    /// no key holds its values. Each counter key may use up to `32 * max_writers` bytes for the contributions of
+    /// retired writers.
     pub max_writers: usize,
     /// Maximum number of local writes that can wait for acknowledgements: 1 to 65 536, default 256. Additional ones
     /// fail with `TooManyAwaited`. Each uses 24 bytes per live member.

@@ -43,8 +43,8 @@ pub struct MembershipConfig {
     /// value. Default 300 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub join_retry: Duration,
-    /// How long to wait for a response before a join is reported as failed. The node keeps retrying the contact in the
-    /// background until it becomes a member. Default 10 s.
+    /// How long to wait for a response before a join is reported as failed. The node keeps retrying in the background
+    /// until the contact appears as a member. Default 10 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub join_timeout: Duration,
     /// Maximum duration of a graceful leave. Half of it is for handing off this node's writes to another member, and
@@ -85,7 +85,8 @@ pub struct SuspicionConfig {
     /// - A value below 2.5 s grows up to 2.5 s while responses are delayed by queueing.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub patience: Duration,
-    /// Number of observers per member: 1 to 8, default 5. They monitor its heartbeats and confirm its failure.
+    /// Number of observers per member: 1 to 8, default 5. Observers monitor the member's heartbeats and confirm its
+    /// failure.
     pub observers: usize,
     /// Number of observers that must confirm a failure: at most `observers`, default 3. If fewer are alive, all must
     /// confirm.

@@ -45,9 +45,9 @@ pub struct Config {
     pub cluster: String,
     /// Rate limit for outgoing traffic on both lanes, in bytes per second averaged over one second. `0` means no limit.
     ///
-    /// Probes, acks and suspicions have the highest priority, and nothing else is sent while less than half a second's
-    /// allowance remains. Next come membership updates, table digests, and then the other protocols. A full queue drops
-    /// its lowest-priority packets first. [`crate::Stats::pauses`] counts the delays, and
+    /// Probes, acks and suspicions have the highest priority, and nothing else is sent while the remaining allowance is
+    /// below half of this value. Next come membership updates, table digests, and then the other protocols. A full
+    /// queue drops its lowest-priority packets first. [`crate::Stats::pauses`] counts the delays, and
     /// [`crate::Stats::dropped_intents`] the drops.
     pub max_bytes_per_second: u64,
     /// Maximum number of events of each kind queued for [`crate::Node::poll_event`], at least 16. The kinds are member

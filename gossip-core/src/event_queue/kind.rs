@@ -100,7 +100,8 @@ impl Loss {
         self.events.saturating_sub(of_others.sum())
     }
 
-    /// Attributes messages that have already been counted to a topic.
+    /// Adds `messages` to the count of dropped messages for the topic with this `hash`. The total in `events` must
+    /// already include them.
     #[cfg(feature = "broadcast")]
     pub(super) fn attribute(&mut self, hash: u64, messages: u64) {
         if let Some((_, count)) = self.topics.iter_mut().find(|(known, _)| *known == hash) {

@@ -18,7 +18,7 @@ use crate::time::Instant;
 #[cfg(feature = "broadcast")]
 use crate::unread::{Arrears, Unread};
 
-/// A reader counts as prompt until its queue has been non-empty for this long.
+/// How long a queue may stay non-empty before its reader no longer counts as prompt (keeping up with events).
 const BURST_TIME: Duration = Duration::from_secs(2);
 /// Burst capacity, as a multiple of one publisher's flow control window.
 const MAX_WINDOWS: usize = 16;
@@ -29,7 +29,8 @@ const MAX_WINDOWS: usize = 16;
 pub struct Limits {
     /// Number of events of each kind that are buffered even for a slow reader.
     pub events: usize,
-    /// Size in bytes up to which a kind may exceed `events`, if the reader is prompt or publishers are waiting for it.
+    /// Maximum size in bytes of the queued events of one kind during a burst. Up to this size, the queue accepts more
+    /// than `events` events if the reader is keeping up or is applying backpressure to publishers.
     pub burst_bytes: usize,
     /// Hard limit on the total size in bytes, if the node has a memory budget.
     pub bytes: Option<usize>,
@@ -50,10 +51,10 @@ impl Limits {
 
 #[derive(Debug)]
 struct Entry<P> {
-    /// `None` is a marker for dropped events.
+    /// The event, or `None` for a loss marker, which stands for events that were dropped at this position.
     event: Option<Event<P>>,
     kind: Kind,
-    /// Number of events that the entry counts as.
+    /// Number of events that this entry represents. A batch of membership changes counts once per change.
     weight: u32,
 }
 
@@ -137,7 +138,7 @@ impl<P> EventQueue<P> {
         self.drop_outdated(Kind::Members);
     }
 
-    /// Propagates a loss from an upstream queue.
+    /// Records events that an upstream queue has dropped, so that this queue's reader is also notified of the loss.
     pub fn push_loss(&mut self, loss: &Loss) {
         self.lose(loss.kind, loss.events);
         #[cfg(feature = "broadcast")]
@@ -257,8 +258,8 @@ impl<P> EventQueue<P> {
         &mut losses[last]
     }
 
-    /// Evicts change events that precede a loss, since the reader must reload the full state anyway. This keeps a queue
-    /// that is never read at `limits.events` entries plus the loss marker.
+    /// Evicts queued key or membership changes once later ones have been dropped, because the reader must then reload
+    /// the full state anyway. If a queue is never read, this limits it to `limits.events` entries plus the loss marker.
     fn drop_outdated(&mut self, kind: Kind) {
         while !self.was_emptied && self.accounts[kind as usize].is_shedding {
             let all: usize = self.accounts.iter().map(|account| account.events).sum();

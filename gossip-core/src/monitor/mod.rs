@@ -29,7 +29,7 @@ use crate::wire::{Writer, tag};
 
 /// Number of probe intervals for which probes carry this node's progress after a change.
 const ACTIVE_INTERVALS: u32 = 3;
-/// Number of checks that may pass between a member's failure and the first sign of it.
+/// Number of periodic lag checks that may run after a member fails, before this node sees any sign of the failure.
 const DETECTION_CHECKS: usize = 3;
 /// Maximum number of entries in [`MonitorState::ahead`].
 const MAX_AHEAD: usize = 16;
@@ -39,7 +39,7 @@ const MAX_AHEAD: usize = 16;
 pub(crate) struct MonitorState {
     /// The key-value store's fingerprint when its writes were last counted, and the resulting count.
     seen: (u64, u64),
-    /// Number of writes seen at the last checks, the oldest first.
+    /// This node's write count at each of the most recent checks, oldest first.
     former: [u64; DETECTION_CHECKS],
     /// Number of writes that a member is assumed to have when it is found to be unresponsive. It advances only after
     /// [`DETECTION_CHECKS`] checks without a sign of failure, because detecting every member behind a partition can
@@ -67,15 +67,15 @@ pub(crate) struct MonitorState {
 /// A member that is suspected or down.
 #[derive(Debug)]
 struct Silent {
-    /// The earliest time at which the member is reported.
+    /// The earliest time at which this node may report the member as lagging.
     not_before: Instant,
     /// Number of writes that the member is known to have seen.
     seen: u64,
     /// When this node first noticed a write that the member may be missing.
     lagging_since: Option<Instant>,
-    /// The member is reported once, when this node has seen more writes than this. Earlier writes that it may be
-    /// missing are not reported to others, because this node may itself be isolated and would then spread false reports
-    /// when the partition heals.
+    /// The write count above which this node reports the member as lagging, or `None` once it has done so. Earlier
+    /// writes that the member may be missing are not reported to others, because this node may itself be isolated and
+    /// would then spread false reports when the partition heals.
     report_above: Option<u64>,
 }
 
@@ -104,8 +104,8 @@ impl MonitorState {
         let fingerprint = kv.fingerprint();
         if self.seen.0 != fingerprint {
             if kv.writes_seen() < self.seen.1 {
-                // The count dropped because a record of retired writers expired, which happens on the other members
-                // too.
+                // The write count decreased because a record of retired writers expired. The other members' counts
+                // decrease too, so the counts that they reported earlier are obsolete.
                 self.ahead.clear();
             }
             self.seen = (fingerprint, kv.writes_seen());
@@ -149,7 +149,7 @@ impl MonitorState {
             self.ahead.push_back((cx.now, progress.seen));
         }
         for report in progress.reports.iter() {
-            // Accept reports about this node too, so that it can correct them.
+            // Also accept reports about this node, so that this node can correct them if they are wrong.
             if let Some(row) = cx.table.find_short(report.member, from.addr) {
                 self.has_new_report |= self.reports.merge(cx.now, cx.table.row(row).member.id, &report);
             }
@@ -252,8 +252,8 @@ impl MonitorState {
             }
             stays
         });
-        // This node may have been the isolated one, in which case the others already have the writes that it now
-        // receives.
+        // Many members were unresponsive and some have returned, so this node may itself have been isolated. Delay
+        // reporting the rest, because they may already have the writes that this node is now receiving.
         if self.silent.len() < count_before && 2 * count_before >= cx.table.live().len() {
             let not_before = cx.now + cx.config.membership.suspicion.patience;
             self.silent.values_mut().for_each(|silent| silent.not_before = not_before);

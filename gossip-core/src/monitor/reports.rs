@@ -15,7 +15,7 @@ use crate::wire::progress::Lagging;
 const TRANSMISSIONS: u8 = 4;
 /// A member that is still lagging repeats its report after this many probe intervals.
 const REPEAT: u32 = 10;
-/// A report expires after this many missed repetitions.
+/// A report expires if it is not renewed within this many repeat intervals.
 const LIFETIME_REPEATS: u32 = 3;
 /// Approximate length of a report in bytes.
 const LENGTH: usize = 14;
@@ -64,7 +64,8 @@ impl Reports {
         self.update(cx, cx.me.id, lag, is_old);
     }
 
-    /// Reports that a member has started or stopped lagging. Ongoing lag is reported again only if `is_old` is set.
+    /// Reports that a member has started or stopped lagging. Ongoing lag is reported again only if `is_old` is set,
+    /// which means that the previous report is due to be repeated.
     pub(super) fn update<P: Peer>(&mut self, cx: &Cx<'_, P>, member: NodeId, lag: Option<Lag>, is_old: bool) {
         let last = self.of.get(&member);
         let was_lagging = last.is_some_and(|last| last.lag.writes > 0);
@@ -102,7 +103,7 @@ impl Reports {
         self.of.get(&member).map_or(0, |report| report.lag.writes)
     }
 
-    /// Returns when a member's latest report arrived, if it shows lag.
+    /// Returns the arrival time of a member's latest report, or `None` if there is no report or it shows no lag.
     pub(super) fn lagging_since(&self, member: NodeId) -> Option<Instant> {
         self.of.get(&member).filter(|report| report.lag.writes > 0).map(|report| report.heard)
     }

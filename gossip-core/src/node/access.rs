@@ -24,8 +24,8 @@ use crate::time::Instant;
 const FANOUT: usize = 4;
 /// Maximum number of pings per call of [`Node::members_without_key`].
 const MAX_PINGS: usize = 32;
-/// Interval at which the node checks that its card (member certificate) is published, or requests the cluster key if it
-/// has no usable one.
+/// Interval at which the node checks that its card (member certificate) is published, or requests the cluster key if
+/// the node has no usable key.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 const CARD_RENEWAL: Duration = Duration::from_secs(24 * 3600);
 
@@ -38,8 +38,8 @@ pub(super) struct AccessLayer<P> {
 }
 
 impl<P: Peer> AccessLayer<P> {
-    /// Whether it is normal for `from` to use another key. After a key change, that is true of live members until they
-    /// have switched, and of expelled members until they have been refused.
+    /// Whether it is normal for `from` to use another key. After a key change, live members use the old key until they
+    /// have switched, and expelled members use it until their request for the new key is refused.
     pub(super) fn expects_other_key(&self, table: &Table<P>, from: &P) -> bool {
         let Some(row) = table.find_addr(from).map(|index| table.row(index)) else { return false };
         row.status.is_live() || self.state.expelled().iter().any(|expelled| expelled.id == row.member.id)
@@ -53,8 +53,8 @@ impl<P: Peer> Node<P> {
     /// If the program stores [`Node::saved_access`], pass the latest bytes as `saved`. **On the first start, pass empty
     /// bytes rather than `None`**, for example by borrowing from `Some(fs::read(path).unwrap_or_default())`.
     ///
-    /// `None` declares that the node never stores its state. The cluster then keeps it admitted for only 2 days of
-    /// absence instead of 90, after which it needs a valid invite.
+    /// `None` declares that the node never stores its state. Such a node can rejoin without a valid invite after an
+    /// absence of at most 2 days, instead of 90.
     ///
     /// The node derives its secrets from its seed, which must therefore be secret and never reused.
     ///
@@ -102,8 +102,8 @@ impl<P: Peer> Node<P> {
         self.access.as_ref().is_some_and(|access| access.state.is_suspended())
     }
 
-    /// Sets whether the host names of some contacts are still being resolved. If so, a starting node does not rely on
-    /// the first contacts that respond.
+    /// Sets whether the host names of some contacts are still being resolved. While they are, a starting node does not
+    /// assume that the first contacts to respond have the latest cluster key.
     pub(crate) fn set_resolving_contacts(&mut self, is_resolving: bool) {
         if let Some(access) = &mut self.access {
             access.state.is_resolving = is_resolving;
@@ -115,7 +115,7 @@ impl<P: Peer> Node<P> {
         self.access.as_ref().map_or(&[], |access| access.state.expelled())
     }
 
-    /// Returns the state that an [`Admin`](crate::access::Admin) needs. This scans the own keys of all members.
+    /// Returns the state that an [`Admin`](crate::access::Admin) needs. This scans all member-owned keys in the store.
     ///
     /// # Errors
     /// Returns [`AccessError::NoAdmin`] if the node's invite has no admin, and [`AccessError::NoKey`] if the node has
@@ -218,8 +218,8 @@ impl<P: Peer> Node<P> {
         true
     }
 
-    /// Sends the expelled members a key request. This prompts them to request the new key, and the refusal suspends
-    /// them immediately instead of at their next probe.
+    /// Sends the expelled members a key request. Each of them then requests the new key and is refused, so it suspends
+    /// itself immediately instead of at its next probe.
     fn notify_expelled(&mut self) {
         let table = &self.shared.table;
         let rows = self.expelled().iter().filter_map(|member| table.find(member.id));
@@ -246,7 +246,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Sends key requests to a few random members, this node's relays, the members behind NAT that it reaches directly,
-    /// and any member that has rejected it. Members with a different key send a request in return.
+    /// and any member that has rejected this node. Members with a different key send a request in return.
     fn ask_neighbours(&mut self) {
         let relays = self.route(self.shared.me.id).map(|route| route.relays).unwrap_or_default();
         let table = &self.shared.table;

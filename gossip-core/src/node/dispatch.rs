@@ -19,9 +19,11 @@ pub(super) enum Trust {
     SharedKey,
     /// The sender's address or identity is in the member table, or this node is joining through it.
     Recognized,
-    /// In addition, the sender is in the member table if key pairs are required, so its signature has been verified.
+    /// The sender is `Recognized`. If key pairs are required, it is also in the member table, which means that its
+    /// signature has been verified.
     Admitted,
-    /// In addition, the packet came from a member's address, so a response may be longer than the request.
+    /// The sender is `Admitted` and the packet came from a member's address, so a response may be longer than the
+    /// request.
     Member,
 }
 
@@ -154,7 +156,8 @@ impl<P: Peer> Node<P> {
     ) {
         let (handler, required) = lookup(section.tag);
         if trust < required {
-            // Count only senders that have not joined, not members at an unexpected address.
+            // Count the ignored section only if its sender has not joined, and not if the sender is a member at an
+            // unexpected address.
             self.shared.stats.ignored_sections += u64::from(trust < Trust::Admitted);
             return;
         }

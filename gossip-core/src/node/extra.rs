@@ -72,7 +72,8 @@ impl<P: Peer> Node<P> {
         self.has_refused_keys() && !self.kv.has_capacity_for_remote(&self.shared.budget, longest)
     }
 
-    /// Returns the bytes used by live keys and their share of the memory budget, or `None` if there is no budget.
+    /// Returns the number of bytes that live keys use and the number that the memory budget allots to them, or `None`
+    /// if there is no budget.
     #[cfg(feature = "kv")]
     #[doc(hidden)]
     pub fn memory_of_keys(&self) -> Option<(usize, usize)> {

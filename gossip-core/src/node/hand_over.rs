@@ -37,7 +37,8 @@ type HandleResponse<P> = fn(&mut Node<P>, Instant, &Source<'_, P>, &Section<'_, 
 
 #[derive(Debug)]
 pub(super) struct HandOver<P: Peer> {
-    /// The node calls the hand-over through function pointers, so that a program that never leaves does not link it.
+    /// The timeout handler. Both handlers are function pointers, so that the linker can omit the hand-over code from a
+    /// program that never leaves the cluster.
     pub(super) handle_timeout: fn(&mut Node<P>, Instant),
     pub(super) handle_response: HandleResponse<P>,
     targets: HandoffTargets,
@@ -53,7 +54,7 @@ pub(super) struct HandOver<P: Peer> {
     progress_at: Instant,
     /// Until this time, the hand-over continues even if the node is alone or no target responds.
     retry_until: Instant,
-    /// Whether only [`Node::flush`] has requested this hand-over, which then ends at `retry_until` at the latest.
+    /// Whether this hand-over was requested only by [`Node::flush`]. If so, it ends at `retry_until` at the latest.
     is_flush: bool,
 }
 
@@ -88,8 +89,10 @@ impl<P: Peer> HandOver<P> {
 
 impl<P: Peer> Node<P> {
     /// Starts delivering the writes and messages that this node has accepted so far, and collects confirmations. The
-    /// node continues to accept commands. [`Node::leave`] does this too, so call it only if you can wait longer than
-    /// `membership.leave_timeout`.
+    /// node continues to accept commands.
+    ///
+    /// [`Node::leave`] starts a hand-over automatically. Call `hand_over` before leaving only if you want to allow more
+    /// time for delivery than `membership.leave_timeout`.
     #[inline(never)]
     pub fn hand_over(&mut self, now: Instant) {
         self.begin_hand_over(now).is_flush = false;
@@ -97,13 +100,13 @@ impl<P: Peer> Node<P> {
     }
 
     /// Like [`Node::hand_over`], for a node that keeps running. The hand-over retries even if the node has no peers,
-    /// and ends at `deadline` at the latest. If the node starts to leave in the meantime, the hand-over for leaving
-    /// retries in the same way.
+    /// and ends at `deadline` at the latest. If the node starts to leave before `deadline`, it still keeps retrying
+    /// while it has no peers.
     #[doc(hidden)]
     pub fn flush(&mut self, now: Instant, deadline: Instant) {
         if !self.membership.accepts_commands() {
-            // A leaving node already has a hand-over. A node that another process has replaced does not, so it only
-            // counts the unconfirmed data.
+            // A leaving node already has a hand-over. A node that stopped because another process took over its id has
+            // none. In that case, record the outstanding writes and messages for `unconfirmed`, but send nothing.
             if self.hand_over.as_ref().is_none_or(|previous| previous.is_flush) {
                 self.begin_hand_over(now).round_at = None;
             }
@@ -134,8 +137,8 @@ impl<P: Peer> Node<P> {
         hand_over
     }
 
-    /// Returns whether a hand-over is in progress. It ends when other members have everything, or none of them
-    /// responds.
+    /// Returns whether a hand-over is in progress. A hand-over ends when other members have confirmed all of its writes
+    /// and messages, or when no member responds.
     pub fn is_handing_over(&self) -> bool {
         self.hand_over.as_ref().is_some_and(|hand_over| hand_over.round_at.is_some())
     }

@@ -10,8 +10,8 @@ use crate::seal::{KeyPair, Roster};
 use crate::time::Instant;
 
 impl<P: Peer> Node<P> {
-    /// Enables per-member authentication. The node signs its membership records with `key`, and accepts only members
-    /// that sign theirs and that `roster` allows.
+    /// Enables per-member authentication. The node signs its membership records with `key`, and accepts a member only
+    /// if that member signs its own records and `roster` allows it.
     ///
     /// The node must have been created with [`KeyPair::id`] as its id. Call this before [`Node::join`], either before
     /// or after [`Node::restore`].

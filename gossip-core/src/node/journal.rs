@@ -10,7 +10,8 @@
 //! Members, keys and the checksum are encoded as in a snapshot. The version is 2 if any member has hints.
 //!
 //! A [`Node::member_record`] has position 0, no members and no writers, followed by "members", the member list, and
-//! optionally the broadcast heads. Versions up to 0.1.3 skip it as a record that they have already applied.
+//! optionally the broadcast heads. Versions up to 0.1.3 skip a member record, because its position makes it look like a
+//! record that they have already applied.
 
 use alloc::vec::Vec;
 
@@ -41,7 +42,7 @@ pub struct Recovery<'a, P: Peer> {
     members: Vec<SavedMember<P>>,
     /// The members of the last member record.
     known_members: Option<Vec<FormerMember<P>>>,
-    /// Whether a snapshot was restored that records its position in the journal.
+    /// Whether a snapshot has been restored and that snapshot specifies its position in the journal.
     has_position: bool,
 }
 
@@ -182,7 +183,7 @@ impl<P: Peer> Recovery<'_, P> {
     }
 
     /// Replays the next journal record, which came from [`Node::take_changes`], [`Node::member_record`] or
-    /// [`crate::kv::Writes::take`]. Returns `false` if the snapshot already includes it.
+    /// [`crate::kv::Writes::take`]. Returns `false` if the snapshot already includes the record.
     ///
     /// # Errors
     /// Returns an error if the record is corrupt, truncated or has an unsupported version.
@@ -224,8 +225,8 @@ impl<P: Peer> Recovery<'_, P> {
 
     /// Completes the recovery. The stored members become contacts, as with [`Node::restore`].
     ///
-    /// Returns whether you should write a new snapshot, because there was none, it had an older version, or the journal
-    /// has a gap after it.
+    /// Returns whether you should write a new snapshot, which is the case if there was no snapshot, the snapshot had an
+    /// older version, or journal records after the snapshot are missing.
     pub fn finish(self) -> bool {
         let Self { node, now, replay, members, known_members, has_position } = self;
         let needs_snapshot = !has_position || replay.has_gap;

@@ -37,7 +37,7 @@ impl<P: Peer> Node<P> {
     /// decrypted in place.
     ///
     /// # Errors
-    /// An error means that the packet was dropped and only counters have changed. It is safe to ignore.
+    /// An error means that the packet was dropped and only counters have changed. You can safely ignore the error.
     #[inline(never)]
     pub fn handle_packet(&mut self, now: Instant, lane: Lane, from: &P, packet: &mut [u8]) -> Result<(), PacketError> {
         let stats = &mut self.shared.stats;
@@ -83,8 +83,8 @@ impl<P: Peer> Node<P> {
     /// Returns the sender that a packet claims to be from, as [`Node::handle_packet`] would determine it.
     ///
     /// A transport that authenticates its peers can compare this with the authenticated peer before passing the packet
-    /// on. `None` means that the sender's short name is unknown or the packet is malformed, so it would be dropped
-    /// anyway.
+    /// on. `None` means that the sender's short name is unknown or the packet is malformed, so the node would drop the
+    /// packet anyway.
     ///
     /// For a relayed packet this is the original sender instead of the relay, so a transport that compares senders
     /// rejects relayed packets.
@@ -214,8 +214,8 @@ impl<P: Peer> Node<P> {
                 Err(PacketError::OwnPacket)
             };
         }
-        // Never respond to WHO_ARE_YOU with another one. It may carry only a short name, so two nodes that do not know
-        // each other would loop forever.
+        // Never respond to WHO_ARE_YOU with another one. That request may itself identify its sender only by a short
+        // name, so two nodes that do not know each other would loop forever.
         if !sections.any(|section| matches!(section, Section::Membership(membership::Section::WhoAreYou))) {
             self.membership.request_identity(cx, source);
         }

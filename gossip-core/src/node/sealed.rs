@@ -60,7 +60,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns the other live members, each with the key that encrypts packets to it, or `None` if they are sent in
-    /// plaintext. Once no member uses a lower line of the keyring, you can remove that line everywhere.
+    /// plaintext. Once no member uses one of the keyring's secondary lines (those after the first), you can remove that
+    /// line from every member's keyring.
     pub fn keys_in_use(&self) -> impl Iterator<Item = (NodeId, Option<KeyId>)> + '_ {
         let table = &self.shared.table;
         let others = table.rows().skip(1).filter(|row| row.status.is_live()).map(|row| row.member.id);

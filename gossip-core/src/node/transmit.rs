@@ -60,8 +60,8 @@ enum Purpose {
 }
 
 impl Purpose {
-    /// Whether the packet is for whichever node listens at the address, as in a join. It must not follow the route
-    /// that is known for the member at that address.
+    /// Whether the packet is for whichever node listens at the address, as in a join. Such a packet must not use the
+    /// route of the member that the table lists at that address.
     fn is_for_address(&self) -> bool {
         use membership::Intent;
         #[cfg(feature = "sealed")]
@@ -83,8 +83,8 @@ impl Purpose {
         }
     }
 
-    /// Classifies the packet for the encryption layer. The class decides which generation of the receiver can decrypt
-    /// it.
+    /// Classifies the packet for the encryption layer. The class determines which generation (run) of the receiver can
+    /// decrypt the packet.
     #[cfg(feature = "sealed")]
     fn seal_class(&self) -> SealClass {
         use membership::Intent;
@@ -218,13 +218,13 @@ impl<P: Peer> Node<P> {
     }
 
     /// Whether the uplink's queue is so long that only urgent packets may be sent. A node that is leaving ignores the
-    /// queue: it has little time to hand over its writes, and delayed pings no longer matter to it.
+    /// queue: the node has little time to hand over its writes, and no longer needs its pings to be on time.
     fn is_uplink_full(&self) -> bool {
         self.membership.accepts_commands() && self.shared.now < self.shared.uplink.backlog.has_room_at()
     }
 
-    /// Returns when to measure the uplink's queue again, if packets are blocked by it. An overestimate would block them
-    /// needlessly, so the node keeps measuring, as TCP probes a zero window (RFC 9293 §3.8.6.1).
+    /// Returns when to measure the uplink's queue again, if a full queue is blocking packets. Overestimating the queue
+    /// would block them needlessly, so the node keeps measuring, as TCP probes a zero window (RFC 9293 §3.8.6.1).
     fn next_uplink_probe_at(&self) -> Option<Instant> {
         (self.is_uplink_full() && self.has_intents()).then(|| self.shared.uplink.backlog.ask_at())
     }
@@ -332,7 +332,7 @@ impl<P: Peer> Node<P> {
         self.shared.advance(now);
         #[cfg(feature = "sealed")]
         if self.seal.is_none() && matches!(purpose, Purpose::Membership(membership::Intent::PingAnyGeneration(_))) {
-            // Without encryption, a restarted member can read the ordinary ping.
+            // This extra ping is needed only with encryption. Otherwise a restarted member can read the ordinary ping.
             return None;
         }
         let row = self.receiver_row(to, &purpose);
@@ -448,7 +448,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Piggybacks gossip on a datagram, unless sending is throttled and longer packets would delay the next pings.
-    /// Frames carry no gossip, because a single large frame would use up transmissions that should reach many members.
+    /// Frames carry no gossip, because each update is transmitted only a limited number of times, and a large frame
+    /// would spend those transmissions on a single receiver.
     #[inline]
     fn add_gossip(&mut self, now: Instant, lane: Lane, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
         if lane == Lane::Datagram && self.may_send_non_urgent() {
@@ -502,8 +503,8 @@ impl<P: Peer> Node<P> {
     fn fill_with_gossip(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
         let cx = &mut self.shared.cx(now);
         if self.membership.may_be_down(cx.table, row) {
-            // The receiver may be down, so gossip would be wasted. It gets at most the report that it is down, which it
-            // can then refute.
+            // The receiver may be down, so gossip would be wasted. Send only the report of its own failure, if there is
+            // one, so that the receiver can refute the report if it is alive.
             return self.membership.write_claim_against(cx.now, cx.table, row, packet);
         }
 

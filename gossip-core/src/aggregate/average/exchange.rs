@@ -51,13 +51,15 @@ impl Exchange {
         self.received.get(&of).map_or(0, |flow| flow.version)
     }
 
-    /// Returns the flow sent to a member.
+    /// Returns the cumulative amount that this member has transferred to `to`, if any.
     pub(crate) fn sent(&self, to: NodeId) -> Option<&Flow> {
         self.sent.get(&to)
     }
 
-    /// Transfers half of the difference to a requester that has applied flow `version`. If that version is stale, the
-    /// flow is left unchanged so that it can be resent. Returns whether to respond.
+    /// Handles a request by transferring half of the difference between the two estimates to the requester.
+    ///
+    /// `version` is the last version of the flow that the requester has applied. If that version is stale, the flow is
+    /// left unchanged so that it can be resent. Returns whether to respond.
     pub(crate) fn answer(&mut self, requester: NodeId, version: u32, theirs: &Sums) -> bool {
         if self.sent.len() >= MAX_PARTNERS && !self.sent.contains_key(&requester) {
             return false;

@@ -22,7 +22,7 @@ pub struct Extremes {
     pub hashes: Vec<u32>,
     /// Unix time in milliseconds at which the oldest number was contributed.
     pub since: u64,
-    /// Whether any member's current value has not been written to the store.
+    /// Whether at least one member has a current value that it has not yet written to the store.
     pub is_new: bool,
 }
 

@@ -99,7 +99,7 @@ pub(crate) struct Averages<P> {
     /// When the next requests are due. Requests are sent twice per round.
     turn: Instant,
     is_half: bool,
-    /// When this node last searched the store for an aggregate name that it did not know.
+    /// When this node last searched the store for an unknown aggregate name. This rate-limits the searches.
     searched: Option<Instant>,
 }
 
@@ -145,8 +145,11 @@ impl<P: Peer> Averages<P> {
         !self.intents.is_empty()
     }
 
-    /// Starts a period or round if one is due, and returns the deferred contributions to write to the store. On
-    /// average, `kv.exact_aggregates` members write their contributions in each period.
+    /// Starts a period or round if one is due. Returns the name and value of each deferred contribution that the caller
+    /// should now write to the store.
+    ///
+    /// The list is empty unless this node is randomly selected at the start of a period. On average,
+    /// `kv.exact_aggregates` members are selected in each period.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>) -> Vec<(String, f64)> {
         let interval = cx.config.membership.probe_interval;
         let period = cx.unix_ms() / (interval.as_millis().max(1) as u64 * ROUNDS);
@@ -280,7 +283,10 @@ impl<P: Peer> Averages<P> {
         }
     }
 
-    /// Whether a live member contributes under this name. The full scan runs at most once per probe interval.
+    /// Returns whether a live member is known to contribute to the aggregate `name`.
+    ///
+    /// The sender and this node are checked first. The other members are scanned at most once per probe interval, and
+    /// the result is `false` if that scan is skipped.
     fn is_known(&mut self, cx: &Cx<'_, P>, kv: &KvState<P>, sender: NodeId, name: &str) -> bool {
         let (kv, key): (Kv<'_>, _) = (kv.facade(cx.now), [PREFIX, name].concat());
         let contributes = |id| kv.key(Scope::Own(id), key.as_bytes()).is_some();

@@ -47,7 +47,7 @@ pub(super) struct Received<'a, P> {
     pub(super) from: &'a P,
     pub(super) lane: Lane,
     pub(super) relay: Option<MemberIndex>,
-    /// The sender's index in the member table, if the table has the same generation.
+    /// The sender's index in the member table, if the table lists the same generation of that member.
     pub(super) row: Option<MemberIndex>,
     pub(super) origin: Origin,
 }
@@ -79,8 +79,8 @@ impl<P: Peer> Node<P> {
         self.relay.route(&self.shared.table, self.shared.now, self.shared.table.find(id)?)
     }
 
-    /// Tests the direct path to a live member immediately, and stops using a relay if it works. The member records the
-    /// test even if its response is lost; see [`Node::tested_by`].
+    /// Tests the direct path to a live member immediately, and stops using a relay if the direct path works. The member
+    /// records the test even if its response is lost; see [`Node::tested_by`].
     #[doc(hidden)]
     pub fn test_direct_path(&mut self, now: Instant, id: NodeId) {
         if self.relay_hooks.is_none() {
@@ -92,7 +92,8 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Returns when a path test from a member last arrived without a relay. This is retained for at least 30 seconds.
+    /// Returns when a path test from a member last arrived without a relay. The node remembers that time for at least
+    /// 30 seconds.
     #[doc(hidden)]
     pub fn tested_by(&self, id: NodeId) -> Option<Instant> {
         self.relay.tested(&self.shared.table, self.shared.table.find(id)?)
@@ -106,7 +107,7 @@ impl<P: Peer> Node<P> {
         self.relay.is_guest(addr)
     }
 
-    /// Returns the relay layer's hooks, unless it is idle.
+    /// Returns the relay layer's hooks, or `None` if the layer is idle or absent.
     #[inline]
     pub(super) fn active_relay(&self) -> Option<&'static RelayHooks<P>> {
         self.relay_hooks.filter(|_| self.relay.is_active())
@@ -137,7 +138,8 @@ impl<P: Peer> Node<P> {
         let Received { packet, len, from, lane, relay, row, origin } = *received;
         let cx = &mut self.shared.cx(now);
         if packet.find(tag::JOIN).or_else(|| packet.find(tag::COOKIE)).is_some() {
-            // The request may have been sent on both lanes. The join continues on the lane of the first cookie.
+            // A join request may have been sent on both lanes. The handshake continues on the lane on which the first
+            // cookie (address challenge) arrives.
             let is_repeated = packet.find(tag::COOKIE).is_some() && !self.membership.awaits_cookie(from);
             match lane {
                 _ if relay.is_some() || is_repeated => {}

@@ -61,8 +61,8 @@ impl<P: Peer> Node<P> {
         })
     }
 
-    /// Routes an encoded packet. Returns its destination if it can be sent immediately on `lane`, and otherwise queues
-    /// it.
+    /// Routes an encoded packet. Returns the destination if the packet can be sent immediately on `lane`. Otherwise
+    /// queues the packet and returns `None`.
     pub(super) fn divert(&mut self, detour: Detour<P>, lane: Lane, packet: &[u8]) -> Option<P> {
         match (detour.next_hop, detour.row) {
             (NextHop::Direct(addr, actual_lane), _) if actual_lane == lane => return Some(addr),
@@ -144,8 +144,8 @@ impl<P: Peer> Node<P> {
         self.shared.stats.relay_queue_full += u64::from(!self.relay.queue(self.shared.now, to, lane, packet));
     }
 
-    /// Encodes a relay-layer packet for a member. It always uses the short name, because only members that know this
-    /// node accept such packets.
+    /// Encodes a relay-layer packet for a member. The header always identifies this node by its short name, because
+    /// only members that already know this node accept such packets.
     fn write_relay_packet(
         &mut self,
         row: MemberIndex,
@@ -215,8 +215,10 @@ impl<P: Peer> Node<P> {
         self.shared.table.paths.own_delay.is_backlogged && !self.relay.urgent.is_empty()
     }
 
-    /// Dequeues a packet. Large relayed datagrams wait for uplink capacity, and alternate with this node's own packets
-    /// unless it `is_idle`. Small ones alternate with its probes, so that a busy relay does not appear to be down.
+    /// Dequeues one of the relay layer's packets. `is_idle` means that this node has no packets of its own to send.
+    ///
+    /// Large relayed datagrams wait for uplink capacity, and alternate with this node's own packets. Small ones
+    /// alternate with this node's probes, so that a busy relay does not appear to be down.
     pub(super) fn poll_queued(&mut self, lane: Lane, buf: &mut [u8], is_idle: bool) -> Option<Transmit<P>> {
         let is_transport_full = self.is_transport_full();
         while let Some(probe) = self.relay.probes.pop_front() {
