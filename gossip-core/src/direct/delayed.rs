@@ -47,7 +47,8 @@ impl AckBatch {
 pub(super) struct DelayedAcks<P> {
     /// The port that uses delayed acks.
     pub(super) port: Option<u8>,
-    /// Ordered by the deadline at which each batch is sent in a packet of its own.
+    /// The pending batches, ordered by deadline. A batch that has not been piggybacked by its deadline is sent in a
+    /// packet of its own.
     waiting: Vec<(Instant, Target<P>, AckBatch)>,
 }
 

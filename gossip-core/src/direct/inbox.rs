@@ -57,8 +57,8 @@ impl Inbox {
         }
     }
 
-    /// Returns whether the message was accepted, now or before; `None` if it comes from a former generation of the
-    /// sender.
+    /// Handles an incoming message, and returns whether it was accepted. A duplicate of an accepted message counts as
+    /// accepted. Returns `None` if the message comes from a former generation of the sender.
     pub(super) fn handle<P>(&mut self, cx: &mut Cx<'_, P>, from: Identity, message: Message<'_>) -> Option<bool> {
         let Some(sender) = self.sender(cx, from) else {
             cx.stats.direct_refused += 1;
@@ -109,7 +109,8 @@ impl Inbox {
         Some(self.senders.entry(from.id).or_insert_with(|| Sender::new(from.generation, cx.now)))
     }
 
-    /// Checks the next few senders, and evicts the first that has been idle for too long to retransmit anything.
+    /// Checks the next few senders, and evicts the first one that has been idle for so long that it can no longer be
+    /// retransmitting any message.
     fn evict_idle_sender<P>(&mut self, cx: &Cx<'_, P>) -> Option<()> {
         let silence = cx.config.direct.timeout * 2;
         let after = (Bound::Excluded(self.checked), Bound::Unbounded);

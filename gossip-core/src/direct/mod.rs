@@ -136,7 +136,7 @@ impl<P: Peer> DirectState<P> {
         self.outbox.repeat_now(now, to);
     }
 
-    /// Handles a broken connection.
+    /// Handles the failure of the stream connection to `addr`.
     pub(crate) fn handle_no_stream(&mut self, cx: &mut Cx<'_, P>, addr: &P) {
         if let Some(row) = cx.table.find_addr(addr) {
             self.outbox.handle_no_stream(cx, cx.table.row(row).member.id);

@@ -21,7 +21,8 @@ pub(super) enum Stage {
     Queued,
     /// In flight. A datagram is declared lost after this long without progress.
     Sent(Duration),
-    /// A later transmission has been acked. This one is declared lost at the given time.
+    /// A later transmission has been acked. Unless its own ack arrives, this message is declared lost at the given
+    /// time.
     Overtaken(Instant),
     /// Rejected by the receiver or the transport. It is retried at the given time.
     Paused(Instant),
@@ -34,7 +35,8 @@ pub(super) struct Pending {
     pub(super) lane: Lane,
     /// Whether the message bypasses the limit on bytes in flight.
     pub(super) is_exempt: bool,
-    /// Whether the message is only waiting behind others, in which case their progress extends its deadline.
+    /// Whether the message is delayed only by earlier messages on its lane. If so, its deadline is extended whenever
+    /// one of those is acked.
     pub(super) is_behind_others: bool,
     pub(super) deadline: Instant,
     pub(super) stage: Stage,
@@ -81,8 +83,8 @@ impl Pending {
     }
 }
 
-/// Returns the retransmission timeout for an ack that is due within `expected`, doubled for each `earlier`
-/// transmission.
+/// Returns the retransmission timeout for an ack that is due within `expected`. The timeout doubles with each previous
+/// transmission, and `earlier` is the number of those transmissions.
 ///
 /// The lower bound allows for a delayed ack. The upper bound leaves time for a retransmission, whatever the measured
 /// RTT.

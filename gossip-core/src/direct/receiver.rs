@@ -23,7 +23,8 @@ use crate::protocol::{Cx, Target};
 use crate::relay::{SMALL, Signal};
 use crate::time::{Instant, earliest};
 
-/// Maximum number of small messages, such as votes and lease renewals, that may bypass the limit at a time.
+/// Maximum number of pending small messages, such as votes and lease renewals, that may bypass the limit on bytes in
+/// flight.
 const MAX_EXEMPT: usize = 16;
 /// Initial congestion window for datagrams. A low measured rate never reduces the window below this; only loss
 /// accompanied by queueing delay does.
@@ -35,7 +36,7 @@ const FRAMES: usize = Lane::Stream as usize;
 #[derive(Clone, Copy, Debug, Default)]
 struct LaneState {
     in_flight: usize,
-    /// When one of these messages was last acked.
+    /// When a non-exempt message on this lane was last acked.
     progress_at: Instant,
     /// The extended deadline for messages that are only waiting behind others.
     deadline: Instant,
@@ -58,7 +59,7 @@ pub(super) struct Receiver {
     /// Messages in sequence order. A message that completes before an older one leaves a `None` in its place.
     pub(super) messages: VecDeque<Option<Pending>>,
     pub(super) used: Instant,
-    /// No timer is due before this time.
+    /// A lower bound on the time at which the next timer for this receiver expires.
     pub(super) timer: Option<Instant>,
     last_round: Round,
     lanes: [LaneState; 2],
@@ -81,8 +82,8 @@ pub(super) struct Receiver {
 }
 
 impl Receiver {
-    /// Starts after `last`, the highest sequence number used for any receiver, so that numbers are never reused after a
-    /// receiver's state is discarded.
+    /// Creates the state for a receiver. Its sequence numbers start after `last`, the highest one used for any
+    /// receiver, so that numbers are never reused after a receiver's state is discarded.
     pub(super) fn new<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex, last: u64) -> Self {
         Self {
             to: cx.table.row(row).member,

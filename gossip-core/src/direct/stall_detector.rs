@@ -17,8 +17,8 @@ use crate::time::Instant;
 
 #[derive(Debug)]
 pub(super) struct StallDetector {
-    /// When the wait for an ack started. `ahead` is the transfer time of other protocols' frames that were queued
-    /// first.
+    /// When the wait for an ack started. `ahead` is the time needed to transfer the frames that other protocols had
+    /// already queued by then.
     since: Instant,
     ahead: Duration,
     pub(super) stalls_at: Instant,
@@ -34,8 +34,8 @@ impl StallDetector {
         Self { since, ahead: busy_until.since(since), stalls_at: never, report_at: never, ping_at: never, pings: 0 }
     }
 
-    /// Sets the timers for `bytes` in flight, and returns their delivery deadline. Sending more does not clear an
-    /// existing stall.
+    /// Sets the timers for the `bytes` that are in flight, and returns the deadline for delivering them. If the lane
+    /// has already stalled, it remains stalled.
     pub(super) fn expect(
         &mut self,
         now: Instant,
@@ -64,7 +64,8 @@ impl StallDetector {
 
     /// Clears the connection timeout, so that the transfer timeout applies instead.
     pub(super) fn on_connected(&mut self, now: Instant) {
-        // The first ping preceded the frames, so another is needed to find out whether they survived the stall.
+        // The first ping was sent ahead of the frames, so another ping is needed to find out whether the frames were
+        // lost during the stall.
         if self.stalls_at <= now {
             self.ping_at = now;
         }

@@ -13,7 +13,7 @@ type MessageKey = (Identity, u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Unsaved {
-    /// The port whose messages are saved.
+    /// The port, if any, whose messages are acknowledged only after the application has persisted them.
     pub(super) port: Option<u8>,
     /// The unsaved messages, in order of delivery to the application.
     arrivals: VecDeque<MessageKey>,
@@ -51,7 +51,8 @@ impl Unsaved {
         self.own.iter().map(|(_, key)| *key)
     }
 
-    /// Removes the oldest message. Returns it if its sender still needs the result.
+    /// Removes the oldest unsaved message, which the application has now persisted. Returns its key if the sender is
+    /// still waiting for the result.
     pub(super) fn pop_saved(&mut self) -> Option<MessageKey> {
         let key = self.arrivals.pop_front()?;
         if self.own().next() == Some(key) {

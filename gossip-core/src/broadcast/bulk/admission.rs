@@ -17,7 +17,7 @@ use crate::wire::bulk::Manifest;
 
 /// How and when a manifest arrived.
 pub(super) struct ManifestContext {
-    /// The neighbour that sent it.
+    /// The neighbour that sent the manifest.
     pub(super) upstream: Option<(LinkSlot, MemberIndex, Path)>,
     /// Whether topic filtering is active, in which case the neighbour may not have the payload.
     pub(super) is_filtered: bool,
@@ -43,10 +43,10 @@ impl<P: Peer> Bulk<P> {
         if awaited {
             self.awaited.insert(message.id, (short, cx.now));
         }
-        // Publishers apply the same limit: half of their payload store.
+        // The largest accepted payload is half the size of the store. Publishers apply the same limit.
         let max = cx.config.broadcast.bulk_bytes / 2;
         if self.bodies.get(short).is_some_and(|other| other.is_confirmed && other.message.id != message.id) {
-            // Two messages may share a short id.
+            // Short ids can collide. The stored payload belongs to another message and is confirmed, so evict it.
             self.forget(short);
         }
         let is_free = !self.knows(short);

@@ -20,7 +20,7 @@ pub(super) struct Deferred {
     pub(super) manifest: Manifest,
     /// When the manifest or the latest part arrived.
     pub(super) progress: Instant,
-    /// The neighbour to stream it from.
+    /// The neighbour from which to stream the payload, if any.
     pub(super) supplier: Option<LinkSlot>,
 }
 

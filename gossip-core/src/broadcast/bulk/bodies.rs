@@ -22,8 +22,8 @@ pub(super) struct BodyStore {
     /// Payloads published by this node, in order of publication.
     own: BTreeSet<(u64, ShortId)>,
     published: u64,
-    /// LRU indexes of other members' complete payloads: unconfirmed first, then confirmed. The timestamps are updated
-    /// lazily, so a payload may have been used more recently.
+    /// Two LRU indexes of other members' complete payloads: `[0]` for unconfirmed payloads and `[1]` for confirmed
+    /// ones. The timestamps are updated lazily, so a payload may have been used more recently than its entry says.
     cached: [BTreeSet<(u64, ShortId)>; 2],
     /// Number of payloads being streamed from neighbours.
     ordered: usize,
@@ -173,8 +173,8 @@ impl BodyStore {
         self.active.iter().filter_map(|short| Some((*short, self.get(*short)?)))
     }
 
-    /// Returns the oldest payload published by this node. Local payloads are evicted in order of publication, because a
-    /// member that requests one may be missing all later ones too.
+    /// Returns the oldest payload published by this node. This node's payloads are evicted in order of publication,
+    /// because a member that requests one may be missing all later ones too.
     pub(super) fn oldest_own(&self) -> Option<(ShortId, &Body)> {
         let (_, short) = *self.own.first()?;
         Some((short, self.get(short)?))

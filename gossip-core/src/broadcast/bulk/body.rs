@@ -38,7 +38,7 @@ pub(super) struct Body {
     pub(super) is_confirmed: bool,
     /// Whether the payload is in the store's list of active transfers.
     pub(super) is_active: bool,
-    /// Number of parts that were sent in frames.
+    /// Number of parts that this node has streamed to neighbours, counting every copy.
     pub(super) streamed: u32,
     pub(super) have: BitSet,
     /// Parts requested from partners. At the origin, the parts that partners have requested.
@@ -59,15 +59,16 @@ pub(super) struct Body {
     pub(super) crosses_zones: bool,
     /// When the manifest arrived.
     pub(super) announced: Instant,
-    /// Whether any member may request any part. At the origin this is false while super-seeding, which ends once every
-    /// part has been requested.
+    /// Whether any member may request any part. At the origin, this is false until super-seeding ends, normally because
+    /// every part has been requested.
     pub(super) open: bool,
     /// When the payload was added. While the origin still has parts to offer, each newly requested part resets this
     /// time.
     pub(super) since: Instant,
-    /// When the payload was last requested or received a part.
+    /// When a member last requested the payload, or when a part of the payload last arrived.
     pub(super) touched: Instant,
-    /// When the manifest or the latest part arrived. Unlike `touched`, this is preserved in the backlog.
+    /// When the manifest or the latest part arrived. Unlike `touched`, this time is preserved if the download is moved
+    /// to the backlog.
     pub(super) progress: Instant,
     /// The position of a complete payload in the eviction order.
     pub(super) rank: u64,
@@ -212,7 +213,8 @@ impl Body {
         self.offered.iter().all(|offered| *offered > 0)
     }
 
-    /// Records a request for a part while super-seeding. Returns whether that ends super-seeding.
+    /// Records a request for a part during super-seeding. Returns true if every part has now been requested, which ends
+    /// super-seeding.
     pub(super) fn record_request(&mut self, now: Instant, part: u32) -> bool {
         if self.open || !self.asked.insert(part) {
             return false;
@@ -268,7 +270,8 @@ impl Body {
         self.sole_source.take_if(|(sole_source, _)| *sole_source == partner);
     }
 
-    /// Chooses a part to request from a partner: the rarest of the first few candidates from `start`.
+    /// Chooses a part to request from partner `of`. Examines a few candidates, searching from the random position
+    /// `start`, and returns the one that the fewest partners have.
     pub(super) fn choose(&self, of: PartnerSlot, start: usize) -> Option<u32> {
         let held = self.held_by(of)?;
         let (held, have, asked) = (held.words(), self.have.words(), self.asked.words());

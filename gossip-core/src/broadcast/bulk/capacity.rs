@@ -45,7 +45,7 @@ impl<P: Peer> Bulk<P> {
             self.forget(oldest);
         }
         if self.is_store_full && self.backlog.has_fresh() && !self.bodies.has_room(len, max) {
-            // Deferred downloads have waited longer, so they get the next free space.
+            // Deferred downloads have been waiting longer than this new payload, so they get the next free space.
             return Err(RETRY_AFTER);
         }
         if !self.evict(cx, len) {
@@ -84,8 +84,9 @@ impl<P: Peer> Bulk<P> {
         })
     }
 
-    /// Frees space for another member's payload. If the store holds only this node's own payloads, the new one is
-    /// always admitted, because two publishers with full stores would otherwise deadlock.
+    /// Frees space for another member's payload, and returns whether the payload can be admitted. If the store holds
+    /// only this node's own payloads, the new one is always admitted, because two publishers with full stores would
+    /// otherwise deadlock.
     pub(super) fn reserve(&mut self, cx: &Cx<'_, P>, len: usize) -> bool {
         self.is_store_full = !self.evict(cx, len) && !self.bodies.has_only_own();
         !self.is_store_full
@@ -229,8 +230,8 @@ impl<P: Peer> Bulk<P> {
             && !holders.any(|(_, holder)| cx.now < holder.last_part_at + idle)
     }
 
-    /// Tells each origin the oldest payload that this node still needs, so that it retains that payload and all later
-    /// ones.
+    /// Tells each origin which of its payloads is the oldest that this node still needs, so that the origin retains
+    /// that payload and all later ones.
     fn remind(&mut self, cx: &mut Cx<'_, P>) {
         let mut after = Bound::Unbounded;
         while let Some((&id, &(short, since))) = self.awaited.range((after, Bound::Unbounded)).next() {

@@ -49,7 +49,7 @@ pub(super) struct Confirmations {
     /// The confirmation state of each payload. An entry is kept after a doubtful result has been sent, so that the
     /// result can be retransmitted.
     pending: BTreeMap<ShortId, PendingConfirmation>,
-    /// Payloads whose state has changed.
+    /// Payloads whose confirmation state has changed, so that a confirmation may now be due.
     pub(super) changed: Vec<ShortId>,
 }
 
@@ -133,7 +133,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Handles a neighbour's query about a known manifest. The response is deferred until the payload can be confirmed.
+    /// Handles a neighbour's request to confirm a payload whose manifest this node has received. If the payload is
+    /// still missing, the response is deferred until it arrives.
     pub(in crate::broadcast) fn handle_confirmation_query(&mut self, now: Instant, slot: LinkSlot, short: ShortId) {
         if let Some(pending) = self.confirmations.pending.get_mut(&short) {
             if pending.upstream != Some(slot) {

@@ -87,14 +87,15 @@ impl Confirmers {
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Whether the confirmers need to be queried. Their responses matter only when eviction is imminent.
+    /// Whether the confirmers need to be queried. Their responses only affect eviction, so they are not queried until
+    /// the store is half full.
     pub(super) fn awaits_confirmers(&self, cx: &Cx<'_, P>) -> bool {
         self.bodies.is_half_full(cx.config.broadcast.bulk_bytes)
             && self.confirmers.all.iter().any(|confirmer| !confirmer.awaited.is_empty())
     }
 
-    /// Queues the queries that are due. A payload is no longer queried after [`IDLE`], because by then a member that
-    /// needs it sends its own reminders.
+    /// Queues the queries that are due. Payloads older than [`IDLE`] are left out, because by then a member that needs
+    /// one sends its own reminders to this node.
     pub(super) fn query_confirmers(&mut self, cx: &mut Cx<'_, P>) {
         self.confirmers.all.retain(|confirmer| cx.table.is_member(confirmer.row, confirmer.member));
         if !self.awaits_confirmers(cx) {

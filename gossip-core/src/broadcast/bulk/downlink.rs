@@ -29,10 +29,11 @@ impl Downlink {
         self.limit.bytes() / PACKET
     }
 
-    /// Records a received part. `delay` is its queueing delay in excess of the partner's target.
+    /// Updates the shared window for a received part. `delay` is the amount by which the part's queueing delay exceeded
+    /// the target delay for its partner.
     pub(super) fn on_arrival(&mut self, delay: Duration, overtaken_by: Duration, in_flight: usize) {
-        // Queues preserve order, so a delay that reorders parts must be jitter. Subtract it twice, because it also
-        // affects the requests.
+        // Queues preserve order, so a delay that reorders parts must be jitter. Subtract the jitter twice, because it
+        // delays the request as well as the part.
         self.reordering = overtaken_by.max(self.reordering - self.reordering / REORDERING_DECAY);
         self.sensor.sample(delay.saturating_sub(self.reordering * 2));
         self.limit.on_arrival(PACKET, in_flight * PACKET, self.sensor.has_queue());

@@ -78,8 +78,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Adds a payload's origin as a download partner. If the quota is full, it replaces a partner that has sent no part
-    /// for `idle_timeout`.
+    /// Adds a payload's origin as a download partner. If the quota is full, the origin replaces a partner that has sent
+    /// no part for `idle_timeout`.
     pub(super) fn add_origin_as_source(&mut self, cx: &mut Cx<'_, P>, origin: NodeId, idle_timeout: Duration) {
         let Some(row) = cx.table.find(origin).filter(|row| cx.table.row(*row).status.is_live()) else { return };
         let is_source = || self.partners.iter().filter(|(_, partner)| partner.is_source);
@@ -222,7 +222,8 @@ impl<P: Peer> Bulk<P> {
         for slot in all {
             let Some(partner) = self.partners.get_mut(slot) else { continue };
             if core::mem::take(&mut partner.ask_again) || cx.now >= partner.ask_at {
-                // Retry until the partner responds. After that, it announces new parts without being asked.
+                // Repeat the query until the partner responds. From then on, the partner announces new parts
+                // unprompted.
                 partner.ask_at = cx.now + cx.table.response_timeout(partner.row) * (1 << partner.unanswered);
                 partner.unanswered = (partner.unanswered + 1).min(MAX_DOUBLINGS);
                 partner.to_want = true;
@@ -459,7 +460,8 @@ impl<P: Peer> Bulk<P> {
             if written == 0 {
                 return;
             }
-            // A pushing neighbour may itself be waiting for the part, so its delay is not a valid RTT sample.
+            // A neighbour that is pushing the payload may not have the part yet, so the response time for such a part
+            // is not a valid RTT sample.
             let of = self.bodies.get(short);
             let pushed = of.is_some_and(|body| cx.now < body.ask_at);
             let wait = partner.wait(cx.table, pushed);

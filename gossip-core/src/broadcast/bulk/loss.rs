@@ -69,8 +69,8 @@ impl PushBackoff {
         }
     }
 
-    /// Returns the timeout for a pushed part, which would arrive within `reorder_window` on a fast path. The result
-    /// exceeds `timeout` only after several spurious requests.
+    /// Returns the timeout for a pushed part: `reorder_window`, which is enough on a fast path, multiplied by the
+    /// current backoff. Backoff raises the result above `timeout` only after several spurious requests.
     pub(super) fn wait(&self, reorder_window: Duration, timeout: Duration) -> Duration {
         (reorder_window * (1 << self.backoff_exponent))
             .min(timeout.max(reorder_window) * (1 << (self.backoff_exponent / 2)))
@@ -133,13 +133,15 @@ impl<P: Peer> Bulk<P> {
         for slot in &slots {
             while self.release_lost(cx, *slot) {}
         }
-        // Try partners in backoff last, because their long timeouts would delay parts that others can supply.
+        // Try the partners with the most backoff last, because their long timeouts would delay parts that other
+        // partners can supply.
         cx.rng.shuffle(&mut slots);
         sort_by_key(&mut slots, |slot| self.partners.get(*slot).map(|partner| partner.backoff_exponent));
         slots.iter().for_each(|slot| self.request_parts(cx, *slot, true));
     }
 
-    /// Releases a partner's oldest request for retry if it has timed out. Returns whether a request was released.
+    /// If a partner's oldest request has timed out, cancels the request so that the part can be requested again.
+    /// Returns whether a request was cancelled.
     fn release_lost(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot) -> bool {
         let due = self.partners.get(slot).and_then(|partner| self.next_loss(cx, partner));
         if due.is_none_or(|due| due > cx.now) {

@@ -80,7 +80,7 @@ const PARTNER_IDLE_TIMEOUTS: u32 = 32;
 const DOWNLOAD_STALL_TIMEOUTS: u32 = 16;
 /// Maximum number of received parts waiting to be announced to partners.
 const MAX_ANNOUNCEMENTS: usize = 8192;
-/// The part number that announces a complete payload.
+/// A sentinel part number, used in `announcements` to mean that the whole payload is available.
 const ALL_PARTS: u32 = u32::MAX;
 
 /// A packet that is queued for sending.
@@ -121,7 +121,8 @@ pub(super) struct Bulk<P> {
     writes_at: Option<Instant>,
     pub(super) skipped: Skipped,
     zone: Zone<MemberIndex>,
-    /// Whether topic filtering is active. If so, zone gateways are not used, because a gateway may not be subscribed.
+    /// Whether topic filtering is active. If so, zone gateways are not used, because a gateway may not subscribe to the
+    /// payload's topic.
     is_filtered: bool,
     neighbours: Neighbours<P>,
     confirmations: Confirmations,
@@ -282,7 +283,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Removes a payload from the store or the backlog. Returns its message's id if it was incomplete.
+    /// Removes a payload from the store or the backlog. Returns the id of its message if the payload was incomplete.
     fn remove(&mut self, short: ShortId) -> Option<MessageId> {
         let incomplete = self.forget(short).filter(|body| !body.is_complete()).map(|body| body.message.id);
         incomplete.or_else(|| self.backlog.remove(short).map(|deferred| deferred.message.id))
@@ -338,8 +339,8 @@ impl<P: Peer> Bulk<P> {
         self.next_tick = if busy { Some(cx.now + period) } else { (!self.bodies.is_empty()).then_some(self.forget_at) };
     }
 
-    /// Whether no transfer is likely to make progress: all parts have been announced, and all downloads have long been
-    /// idle.
+    /// Whether no transfer is likely to make progress: all received parts have been announced, and no download has
+    /// advanced for at least `IDLE`.
     fn is_idle(&self, cx: &Cx<'_, P>) -> bool {
         let is_receiving = cx.now < self.received_at + IDLE;
         let is_offered = |body: &Body| is_receiving && self.partners.iter().any(|(slot, _)| body.is_held_by(slot));

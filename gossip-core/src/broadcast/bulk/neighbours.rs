@@ -34,7 +34,7 @@ pub(super) struct Neighbour<P> {
     /// The last time that this link was part of the tree when a manifest was handled.
     pub(super) was_branch: Option<Instant>,
     statuses: [Vec<ShortId>; STATUS_KINDS.len()],
-    /// Whether a packet is queued, by lane.
+    /// For each lane, whether a packet to this neighbour is already queued.
     queued: [bool; 2],
 }
 
@@ -74,7 +74,7 @@ impl<P: Peer> Neighbours<P> {
         self.iter().map(|(slot, _)| slot).collect()
     }
 
-    /// Returns the neighbour of a link, and adds it if it is new.
+    /// Returns the state of the neighbour on link `slot`, creating that state if necessary.
     pub(super) fn get_or_insert(&mut self, slot: LinkSlot, row: MemberIndex, addr: &P) -> &mut Neighbour<P> {
         let at = usize::from(slot);
         if at >= self.slots.len() {

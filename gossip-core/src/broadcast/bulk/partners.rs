@@ -40,7 +40,7 @@ pub(super) struct PartRequest {
     pub(super) wait: Duration,
     /// When this part was overtaken, that is, when a part that was requested after it arrived.
     pub(super) overtaken: Option<Instant>,
-    /// Whether the payload is pushed.
+    /// Whether the part belongs to a payload that a neighbour is pushing to this node.
     pub(super) pushed: bool,
     /// Whether this is a repeated request, which makes its RTT sample ambiguous (Karn's algorithm).
     pub(super) again: bool,
@@ -69,9 +69,9 @@ pub(super) struct Partner<P> {
     pub(super) last_part_at: Instant,
     /// Send timestamp of the last received part, on the partner's clock.
     pub(super) sent: u16,
-    /// The path as measured by broadcast, if the partner is a neighbour.
+    /// The broadcast overlay's timing estimates for the path to the partner, if the partner is a neighbour.
     pub(super) path: Option<Path>,
-    /// When the partner last sent or offered a part, or else when it became a download partner.
+    /// When the partner last sent or offered a part. Initially, the time at which it became a download partner.
     pub(super) heard: Instant,
     /// When the partner was last sent a part that it had not requested.
     pub(super) used: Option<Instant>,
@@ -97,7 +97,8 @@ pub(super) struct Partner<P> {
     pub(super) unsent_offers: usize,
     /// Number of offered parts that the partner has not requested.
     pub(super) offered: u32,
-    /// Number of parts sent per payload. It is capped so that a partner cannot make this node upload indefinitely.
+    /// For each payload, the number of parts sent to the partner. The count is capped so that a partner cannot make
+    /// this node upload indefinitely.
     pub(super) served: BTreeMap<ShortId, u32>,
     /// Recently sent parts, with their estimated departure times.
     pub(super) recent: VecDeque<(ShortId, u32, Instant)>,
@@ -206,8 +207,8 @@ impl<P: Peer> Partner<P> {
         }
     }
 
-    /// Charges one part to the partner's quota for a payload, or returns false if it is exhausted. The quota is twice
-    /// the number of parts plus [`MAX_SERVED`].
+    /// Charges one part to the partner's upload quota for a payload. Returns false if the quota, which is twice the
+    /// number of parts plus [`MAX_SERVED`], is exhausted.
     pub(super) fn try_spend_quota(&mut self, body: ShortId, parts: u32) -> bool {
         let served = self.served.entry(body).or_insert(0);
         let may = *served < parts.saturating_mul(2).saturating_add(MAX_SERVED as u32);
@@ -222,7 +223,8 @@ impl<P: Peer> Partner<P> {
         self.recent.push_back((body, part, leaves_at));
     }
 
-    /// Whether a part was still in flight when the partner requested it.
+    /// Whether this node sent the part less than `rtt` ago, so that it was still in flight when the partner requested
+    /// it.
     pub(super) fn is_in_flight(&self, now: Instant, rtt: Duration, body: ShortId, part: u32) -> bool {
         let mut recent = self.recent.iter().rev().take_while(|(.., at)| now < *at + rtt);
         recent.any(|(sent, number, _)| (*sent, *number) == (body, part))

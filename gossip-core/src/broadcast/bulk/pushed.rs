@@ -45,9 +45,9 @@ pub(super) fn is_pushed(manifest: &Manifest) -> bool {
 
 /// Returns how long to wait for the next pushed part before falling back to other members.
 ///
-/// The delay is four response timeouts. Each timeout is extended, because the neighbour sends about four copies of
-/// every part over an uplink that may be as slow as this node's. The result is capped, because a node overestimates
-/// RTTs for a while after it has lagged.
+/// The delay is four response timeouts, each extended by the time needed to send four datagrams. The extension is
+/// needed because the neighbour sends about four copies of every part, over an uplink that may be as slow as this
+/// node's. The result is capped, because a node overestimates RTTs for a while after it has lagged.
 pub(super) fn push_fallback_delay<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let copies = cx.uplink.backlog.time_for(4 * cx.config.transport.datagram_mtu as u64);
     ((cx.table.typical_response_timeout() + copies) * 4).min(MAX_PROPAGATION_TIME)
@@ -90,13 +90,14 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Waits for the parts of a pushed payload, which follow the manifest from the same neighbour.
+    /// Records the parts of a pushed payload as outstanding, because the neighbour that sent the manifest will send
+    /// them without being asked.
     pub(super) fn expect(&mut self, cx: &mut Cx<'_, P>, short: ShortId, (from, path): (MemberIndex, Path)) {
         self.add_source(cx, from);
         let Some(slot) = self.partners.find(from) else { return };
         let reorder_window = self.partners.get(slot).map_or(Duration::ZERO, |partner| self.reorder_window(cx, partner));
-        // Time out no later than the fallback, since parts still expected from the neighbour cannot be requested
-        // elsewhere.
+        // Time out no later than `push_fallback_delay`, because a part cannot be requested from other members while it
+        // is still expected from the neighbour.
         let wait = self.push_backoff.wait(reorder_window, path.timeout).min(push_fallback_delay(cx));
         let (Some(body), Some(partner)) = (self.bodies.get_mut(short), self.partners.get_mut(slot)) else { return };
         partner.path = Some(path);

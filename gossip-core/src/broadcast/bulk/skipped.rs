@@ -1,8 +1,8 @@
 //! Lazy downloading of large payloads that were published before this node started.
 //!
-//! These payloads are fetched only if the application requests them, or if a member that may hold them departs. A
-//! departure triggers the download because an offline member may still need a copy, and a newly joined node does not
-//! know about offline members.
+//! These payloads are fetched only if the application requests them, or if a member that may hold them departs. In the
+//! second case, this node replaces the departed member's copy, because an offline member may still need the payload. A
+//! newly joined node cannot tell whether any members are offline.
 
 use core::time::Duration;
 
@@ -12,14 +12,15 @@ use crate::membership::Table;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Safety margin for the cutoff, because message ages are approximate.
+/// Safety margin for `Skipped::before`, because message ages are approximate.
 const AGE_TOLERANCE: Duration = Duration::from_secs(1);
 /// Minimum number of other members required for skipping, so that a copy remains when one of them departs.
 const MIN_HOLDERS: usize = 2;
 
 #[derive(Debug, Default)]
 pub(in crate::broadcast) struct Skipped {
-    /// Messages published before this time are skipped. `None` once their downloads have started.
+    /// The payloads of messages published before this time are skipped. `None` once this node has stopped skipping and
+    /// has started to download them.
     pub(super) before: Option<Instant>,
     /// History indices of the skipped messages. The size of the history bounds this queue.
     pub(super) indices: VecDeque<u64>,

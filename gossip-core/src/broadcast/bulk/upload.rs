@@ -18,8 +18,8 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::{Get, Part, Run, runs};
 use crate::wire::{Item as _, List, NoSpace, Writer, tag};
 
-/// Minimum time for which an interested member receives announcements. Members using the first wire version renew their
-/// interest every second.
+/// Minimum time for which a member is sent announcements of new parts after its availability query. Members that use
+/// the first wire version repeat their query every second.
 pub(super) const INTEREST: Duration = Duration::from_secs(4);
 /// Maximum number of payloads handled per availability query.
 pub(in crate::broadcast) const MAX_WANTED: usize = 16;

@@ -45,7 +45,8 @@ impl<M: Copy> Zone<M> {
         !self.members.is_empty()
     }
 
-    /// Returns which of `count` payloads to request first from remote zones. Bit reversal spreads the ranks evenly.
+    /// Returns the index, among `count` payloads, of the one to request first from remote zones. Reversing the bits of
+    /// the rank spreads the starting points of the zone's members evenly.
     pub(super) fn offset(&self, count: usize) -> usize {
         count * usize::from((self.rank as u8).reverse_bits()) / 256
     }

@@ -12,7 +12,8 @@ use crate::wire::flow::Report;
 /// The publisher stops waiting for a member that has made no progress for this long, provided that it has sent at least
 /// `MIN_QUERIES` queries.
 ///
-/// Counting queries ensures that a local pause is not blamed on other members.
+/// Requiring a minimum number of queries ensures that a pause of this process is not mistaken for another member's
+/// stall.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_QUERIES: u32 = 8;
 /// How long a member stays excluded from flow control if it kept responding but made no progress.
@@ -20,7 +21,7 @@ const PROBATION: Duration = Duration::from_secs(60);
 /// Maximum backoff exponent for the query interval. The backoff is also capped at `MAX_INTERVAL`.
 const MAX_DOUBLINGS: u32 = 4;
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
-/// How long missed messages continue to be reported.
+/// How long after the most recent loss the count of missed messages is still reported.
 const LOSS_SHOWN: Duration = Duration::from_secs(300);
 /// How long a member must block the window before it is reported as a laggard.
 const WAIT_SHOWN: Duration = Duration::from_secs(1);
@@ -49,7 +50,7 @@ impl Missed {
         if now < self.shown_until { self.count } else { 0 }
     }
 
-    /// Adds to the count, and returns whether this is the first loss since it was reset.
+    /// Adds to the count. Returns whether this is the first loss since the count was last reset.
     pub(super) fn add(&mut self, now: Instant, count: u64) -> bool {
         if count == 0 {
             return false;
@@ -76,7 +77,7 @@ pub(super) struct Follower {
     /// Whether the member has requested missing messages since it last caught up with a mark (flow control checkpoint).
     pub(super) is_in_repair: bool,
     pub(super) ask_at: Instant,
-    /// Whether an intent for the member is queued.
+    /// Whether a packet to the member (a query or a repair) is already queued.
     pub(super) is_queued: bool,
     queries_since_mark: u32,
     stall: Option<Stall>,
@@ -85,7 +86,7 @@ pub(super) struct Follower {
     readmit_at: Option<Instant>,
     /// The messages up to this number are accounted for in `missed`.
     counted: u64,
-    /// When the member started blocking most of the window.
+    /// Since when the member's unread messages have filled most of the window.
     pub(super) lags_since: Option<Instant>,
     pub(super) missed: Missed,
 }

@@ -1,9 +1,9 @@
 //! End-to-end flow control between a publisher and the readers on all members, independent of the broadcast tree.
 //!
 //! The origin retains its messages in a sliding *window*, and rejects new ones while the window is full. After each
-//! quarter window it sets a checkpoint, the *mark*, and polls all other members (its *followers*) until they have
-//! confirmed every message up to it. It also sets a mark when other publishers' traffic evicts its messages from the
-//! history.
+//! quarter window, it sets a checkpoint, the *mark*, and polls all other members (its *followers*) until they have
+//! confirmed every message up to the mark. The origin also sets a mark when other publishers' traffic evicts its
+//! messages from the history.
 //!
 //! A follower responds with a progress *report*, which can request missing messages. Messages also age out of the
 //! window, so a low-volume publisher never needs to poll.

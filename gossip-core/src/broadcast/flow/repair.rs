@@ -1,7 +1,8 @@
 //! The publisher's side of flow control: handles a member's progress report, resends the requested messages, and
 //! queries the member again.
 //!
-//! The query is sent after the last message, so the network path paces the repair.
+//! The query follows the last resent message, so the next batch is not requested until the previous one has crossed the
+//! network. This paces the repair.
 
 use core::time::Duration;
 
@@ -23,7 +24,7 @@ use crate::wire::{Item as _, Writer, tag};
 const MAX_REPAIRS: usize = 4;
 /// Maximum number of datagrams sent in response to one report.
 const MAX_PACKETS: usize = 48;
-/// A repair releases its slot if no new report arrives within this time.
+/// A repair stops counting towards `MAX_REPAIRS` if the member sends no new report within this time.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl<P: Peer> Broadcast<P> {
@@ -45,7 +46,8 @@ impl<P: Peer> Broadcast<P> {
             self.begin_repair(cx, from, report);
         }
         if is_repaired && lacks_more {
-            // The missing range may extend beyond the mark.
+            // The member has caught up with the mark (the last checkpoint), but is also missing later messages. Set a
+            // new mark so that those are repaired too.
             self.set_mark(cx);
         }
         self.flow.review_soon(cx.now);
@@ -94,7 +96,7 @@ impl<P: Peer> Broadcast<P> {
         let confirmed = if follower.is_awaited() { follower.received.max(window.released) } else { follower.received };
         let question = Question { token: follower.token, confirmed, released: window.released, mark: window.mark };
         if packet.section(tag::FLOW_QUESTION, |w| question.write(w)).is_ok() && follower.dropped.is_none() {
-            // Versions up to 0.1.3 answer only this request.
+            // Also send a receipt request, because versions up to 0.1.3 do not answer the flow control query.
             _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::ask(Tokens::FLOW, &[ShortId(0)], w));
         }
     }

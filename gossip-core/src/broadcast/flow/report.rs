@@ -68,8 +68,9 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Records a progress query, and returns two sequence numbers. All messages that the origin retains have arrived up to
-/// the first number. Missing messages are overdue up to the second.
+/// Records a progress query, and returns the sequence numbers `(received, repair_through)`. Up to `received`, every
+/// message that the origin still retains has arrived. Missing messages up to `repair_through` are overdue and should be
+/// requested.
 fn record_query<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Question) -> (u64, u64) {
     if question.confirmed < question.released {
         origin.expect_from(cx.now, question.confirmed + 1);

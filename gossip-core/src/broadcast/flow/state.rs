@@ -13,7 +13,8 @@ use crate::identity::NodeId;
 use crate::time::{Instant, earliest};
 use crate::unread::Arrears;
 
-/// Percentage of the window that urgent and internal messages may fill, so that a flood does not block them.
+/// How full the window may get, in percent, before urgent and internal messages are rejected. The value exceeds 100 so
+/// that a flood of ordinary messages does not block them.
 const RESERVE_PERCENT: u64 = 125;
 /// Percentage of the window that may be used while a reader is several windows behind.
 const OVERLOADED_PERCENT: u64 = 6;
@@ -28,7 +29,7 @@ pub(crate) struct Flow {
     pub(super) generation: u64,
     pub(super) window: Window,
     pub(super) followers: BTreeMap<NodeId, Follower>,
-    /// Whether any follower that the window waits for is several windows behind.
+    /// Whether the readers of any follower that this node is still waiting for are several windows behind.
     pub(super) is_overloaded: bool,
     pub(in crate::broadcast) review_at: Option<Instant>,
     pub(super) repairs: Vec<Repair>,
@@ -38,7 +39,7 @@ pub(crate) struct Flow {
 }
 
 impl Flow {
-    /// Returns when to try again, if the window is full.
+    /// Returns how long the publisher should wait before retrying, or `None` if the window has space.
     pub(in crate::broadcast) fn retry_after(&self, config: &Config, may_use_reserve: bool) -> Option<Duration> {
         let usual = if self.is_overloaded { OVERLOADED_PERCENT } else { 100 };
         let percent = if may_use_reserve { RESERVE_PERCENT } else { usual };
@@ -70,7 +71,7 @@ pub(super) struct Repair {
     pub(super) until: Instant,
 }
 
-/// The state of the readers on this node.
+/// The backlog and losses of this node's *readers*, the local consumers of received messages.
 #[derive(Debug, Default)]
 pub(crate) struct Readers {
     /// Number of unread messages in the node's event queue, and in the queues of its driver.

@@ -50,8 +50,8 @@ pub(super) struct Window {
     pub(super) released: u64,
     /// Sequence number of the last message that members are asked to confirm.
     pub(super) mark: u64,
-    /// Sequence number of the last application message. Key-value updates after it need no flow control, because the
-    /// store has its own repair.
+    /// Sequence number of the last application message. Later messages are key-value updates, which need no flow
+    /// control because the store has its own repair mechanism.
     last_of_application: u64,
     sent: VecDeque<Sent>,
     total_bytes: u64,

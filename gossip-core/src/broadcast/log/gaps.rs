@@ -21,7 +21,7 @@ pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const EVICTED_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of origins that are asked for their digests in one check.
 const MAX_ASKED: usize = 4;
-/// Interval at which the records of old origins are forgotten.
+/// Interval between sweeps that remove the records of old origins.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(crate) fn report_gap<P>(cx: &mut Cx<'_, P>, origin: Identity, first: u64, last: u64) {
@@ -69,7 +69,7 @@ impl<P: Peer> Broadcast<P> {
     /// Detects losses at the start or end of an origin's sequence, which only the heads (its first and last sequence
     /// numbers) reveal.
     ///
-    /// There is no timer for this check, because membership probes wake the node.
+    /// This check needs no timer of its own, because membership probes wake the node regularly.
     fn review_heads(&mut self, cx: &Cx<'_, P>) {
         let log = &mut self.log;
         log.review_at = cx.now + CHECK_INTERVAL;
@@ -80,8 +80,8 @@ impl<P: Peer> Broadcast<P> {
 
         // A node with a memory budget cannot afford a head for every member.
         log.heads.members = if cx.budget.is_set() { 0 } else { cx.config.membership.max_members };
-        // Wait for the member table to fill, because heads are restored from disk first. Keep the heads of members that
-        // are down, since they may only be partitioned.
+        // Delay eviction until the member table has filled, because heads are restored from disk before their members
+        // are known. Keep the heads of members that are down, since they may only be partitioned.
         if self.joined.is_some_and(|joined| cx.now >= joined + CHECK_INTERVAL * 2) {
             log.heads.forget_oldest(&|origin| {
                 let row = cx.table.find(origin.id).map(|row| cx.table.row(row));

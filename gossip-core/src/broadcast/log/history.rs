@@ -93,7 +93,7 @@ pub(crate) struct History {
     expiring: Schedule,
     /// Newest message for each hash in `supersedes`.
     superseding: HashTable<(u64, HistoryIndex)>,
-    /// Withdrawn messages whose payloads are sent in parts.
+    /// Ids of withdrawn messages that have large payloads, so that those payloads can be dropped too.
     withdrawn_payloads: Vec<ShortId>,
     /// Number of messages whose content was omitted.
     omitted: usize,
@@ -357,7 +357,7 @@ impl History {
         self.fingerprint
     }
 
-    /// Excludes messages from the fingerprint.
+    /// Removes these messages from the fingerprint. They stay in the history.
     pub(crate) fn exclude_from_fingerprint(&mut self, ids: impl Iterator<Item = MessageId>) {
         for id in ids {
             if let Some(index) = self.find(id) {
@@ -525,13 +525,13 @@ fn hash_of(hasher: &MapHasher, id: MessageId) -> u64 {
     hasher.hash_bytes(&bytes)
 }
 
-/// Returns the age in tenths of a second, or 0 for a message in transit.
+/// Returns a message's age in tenths of a second, or 0 if the age is below `MIN_REPORTED_AGE`.
 fn age(now: Instant, published_at: Instant) -> u16 {
     let age = now.since(published_at);
     if age < MIN_REPORTED_AGE { 0 } else { u16::try_from(age.as_millis() / 100).unwrap_or(u16::MAX) }
 }
 
-/// A message younger than this is in transit and is sent without an age.
+/// A message younger than this is assumed to be still propagating, and is sent without an age.
 const MIN_REPORTED_AGE: Duration = Duration::from_millis(300);
 
 /// Approximate size of a stored message in bytes.

@@ -47,7 +47,7 @@ pub(crate) struct Log {
     checked: NodeId,
     pub(crate) heads: Heads,
     pub(crate) head_exchange: Exchange,
-    /// When to check the heads for lost messages next. `sweep_at` is when to remove old origins.
+    /// When to next check the heads for lost messages. `sweep_at` is when to next remove the records of old origins.
     review_at: Instant,
     sweep_at: Instant,
     /// When to check for missing sequence numbers next.
@@ -61,7 +61,7 @@ pub(crate) struct Log {
 struct FormerGenerations {
     /// Number of records.
     count: usize,
-    /// The earliest time at which old records are closed and the others announced again.
+    /// The earliest time for the next check, which closes old records and announces the remaining ones again.
     next_check_at: Instant,
     /// Number of records to skip in the next digest, because earlier digests listed them.
     digest_offset: usize,
@@ -92,7 +92,7 @@ impl Retention {
     pub(crate) fn given<P: Peer>(cx: &Cx<'_, P>, settled_after: Duration) -> Self {
         let config = &cx.config.broadcast;
         let history = timing::retention_time_given(cx, settled_after);
-        // In modes that rely on anti-entropy alone, it must cover even the newest messages.
+        // Some modes rely on anti-entropy alone, so in those modes anti-entropy must cover even the newest messages.
         let settled_after = if config.mode.compares() { Duration::ZERO } else { settled_after };
         let (history_bytes, max_origins) = (config.history_bytes, config.max_origins);
         let span = MAX_SEQUENCE_GAP.min(cx.budget.sequence_span as u64);
@@ -289,8 +289,9 @@ impl Log {
         }
     }
 
-    /// If `previous` is missing, records a gap and returns the last sequence number before it. Messages that precede
-    /// the first one seen from the origin do not count as a gap.
+    /// Checks for a gap before the ordered message `id`. If its predecessor `previous` is missing, records the gap and
+    /// returns the sequence number just before the gap. Messages that precede the first one seen from the origin do not
+    /// count as a gap.
     pub(crate) fn ordered_gap(&mut self, id: MessageId, previous: MessageId) -> Option<u64> {
         let is_known = self.knows(previous);
         let origin = self.record_mut(id)?;
@@ -322,7 +323,7 @@ impl Log {
             let made_room =
                 self.forget_origin(now, if is_crowded { Duration::ZERO } else { retention.origins_kept_for });
             if known && self.origins.len() >= retention.max_origins {
-                // A table that has grown beyond its limit shrinks again.
+                // Evict a second origin, so that a table that has grown beyond its limit shrinks again.
                 self.forget_origin(now, retention.history);
             }
             made_room.or(known.then_some(()))?;
@@ -433,8 +434,8 @@ impl Log {
     }
 }
 
-/// Maximum number of messages considered when explaining a fingerprint difference. With 32, almost any difference would
-/// match by chance.
+/// Maximum number of short ids that may be combined to explain a fingerprint difference. Fingerprints have 32 bits, so
+/// 32 ids would explain almost any difference by chance.
 const MAX_CHANGES: usize = 12;
 
 /// Whether `difference` is the XOR of a subset of `ids`, determined by Gaussian elimination.

@@ -30,7 +30,7 @@ pub(crate) struct Progress {
     pub(crate) asked_at: Instant,
     /// All retained messages up to this sequence number have been received.
     pub(crate) received: u64,
-    /// When the next message was first found to be missing.
+    /// When the message that follows `received` was first found to be missing.
     pub(crate) stalled_since: Option<Instant>,
     /// The missing messages up to this number are requested from the origin.
     pub(crate) repair_through: u64,
@@ -55,7 +55,7 @@ pub(crate) struct Origin {
     /// When messages of the origin were last requested.
     pub(crate) asked: Option<Instant>,
     pub(super) pass: Pass,
-    /// `None` until the origin has asked for a confirmation.
+    /// The flow control progress, or `None` until the origin sends its first progress query.
     pub(crate) progress: Option<Box<Progress>>,
     loss: Option<Box<Loss>>,
     /// Lowest sequence number that may still be in the history.
@@ -73,8 +73,8 @@ pub(crate) struct Origin {
     pub(crate) last_ordered: u64,
     /// The sequence range that covers all gaps reported for ordered messages.
     pub(crate) ordered_gap: (u64, u64),
-    /// Lowest sequence number received, or 0 once the start of the expected range is known. If that message arrived
-    /// late, `late_start` is its arrival time.
+    /// Lowest sequence number received, or 0 once the start of the expected range is known. If the message with this
+    /// number arrived late, `late_start` is its arrival time.
     lowest: u64,
     late_start: Option<Instant>,
     /// The sequence number up to which the origin has evicted its messages, and when this node learned that.
@@ -83,9 +83,10 @@ pub(crate) struct Origin {
     pub(crate) top: u64,
     /// When a hole in the sequence was first detected, and the last number that it may include.
     hole: Option<(Instant, u64)>,
-    /// Whether any message was for the application rather than the key-value store.
+    /// Whether any message from this generation was for the application rather than the key-value store.
     pub(super) has_application_messages: bool,
-    /// The records of the origin's earlier generations, ascending. Only the record of the latest generation has them.
+    /// The records of the origin's earlier generations, oldest first. Empty unless this record is for the latest
+    /// generation.
     pub(super) former: Vec<Origin>,
     /// Generations below this one get no new record, because their messages may have been delivered here already.
     pub(super) first_open_generation: u64,
@@ -119,7 +120,7 @@ impl Origin {
         }
     }
 
-    /// Returns this record or that of a former generation.
+    /// Returns the record for `generation`, which is either `self` or one of the records in `former`.
     pub(super) fn record(&self, generation: u64) -> Option<&Self> {
         if self.generation == generation {
             return Some(self);
@@ -134,7 +135,7 @@ impl Origin {
         self.former.iter_mut().find(|record| record.generation == generation)
     }
 
-    /// Returns the records of all generations after this one.
+    /// Returns the records of all generations later than `generation`.
     pub(super) fn records_after(&self, generation: u64) -> impl Iterator<Item = &Self> {
         self.former.iter().chain([self]).filter(move |record| record.generation > generation)
     }
@@ -184,7 +185,8 @@ impl Origin {
         self.lowest = 0;
     }
 
-    /// Fixes the start of the expected range, so that only missing messages from `first` onwards count as holes.
+    /// Pins the start of the expected range to `first`, so that only missing messages from `first` onwards count as
+    /// holes.
     pub(super) fn watch_from(&mut self, first: u64) {
         self.from = first;
         self.late_start = None;

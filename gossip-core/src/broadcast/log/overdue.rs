@@ -1,6 +1,6 @@
-//! Requests missing messages before a burst evicts them from every history. Anti-entropy covers only messages older
-//! than `broadcast.announce_after`, and during a burst no member retains them that long. This module therefore measures
-//! age in messages instead of time.
+//! Requests missing messages before a burst evicts them from every member's history. Anti-entropy covers only messages
+//! older than `broadcast.announce_after`, and during a burst no member retains messages that long. This module
+//! therefore measures a message's age by the number of newer messages, rather than by time.
 //!
 //! This is needed only for publishers without flow control, such as versions up to 0.1.3.
 
@@ -16,7 +16,8 @@ use crate::wire::broadcast::Wanted;
 
 /// A missing message is overdue once newer messages fill `1 / OVERDUE_DIVISOR` of the history.
 const OVERDUE_DIVISOR: u64 = 8;
-/// Number of messages between requests. This is also the maximum request size, so repair at most doubles the traffic.
+/// One repair request is sent per this many sequence numbers. A request also covers at most this many messages, so
+/// repair at most doubles the traffic.
 const REQUEST_INTERVAL: u64 = MAX_PULLED as u64;
 
 impl<P: Peer> Broadcast<P> {

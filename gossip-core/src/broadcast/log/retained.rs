@@ -29,7 +29,7 @@ impl Retained {
         }
     }
 
-    /// Drops the messages up to this one.
+    /// Drops the retained messages up to and including `through`.
     pub(crate) fn release(&mut self, through: MessageId) {
         self.released = Some(through);
         if self.evicted <= through.sequence {

@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 use crate::broadcast::message::HistoryIndex;
 use crate::time::Instant;
 
-/// Number of entries allowed beyond twice the length of the history.
+/// Stale entries are pruned once the queue exceeds twice the length of the history by more than this number.
 const SLACK: usize = 8;
 
 /// Messages ordered by the time at which they are due.

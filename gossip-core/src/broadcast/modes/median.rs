@@ -32,12 +32,13 @@ pub(super) struct Median {
     phase: Phase,
     /// Age in rounds.
     age: u8,
-    /// Whether the rumour arrived in this round, in which case partners are not counted yet.
+    /// Whether the rumour arrived in the current round, in which case partners' counters are not compared with this
+    /// node's yet.
     fresh: bool,
     /// Number of partners in this round with the same or a higher counter, and with a lower one.
     higher: u16,
     lower: u16,
-    /// Whether a partner was in its last rounds.
+    /// Whether any partner has reported that the rumour is in its final rounds (state C).
     ending: bool,
 }
 
@@ -70,7 +71,7 @@ impl Median {
         }
     }
 
-    /// Begins the next round. Returns whether the rumour is spread in it.
+    /// Advances the rumour to the next round. Returns whether the rumour should still be spread.
     fn advance(&mut self, end: u8, oldest: u32) -> bool {
         self.phase = match self.phase {
             Phase::Ending(left) => Phase::Ending(left - 1),

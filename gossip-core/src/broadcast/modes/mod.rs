@@ -24,7 +24,8 @@ use crate::random::Rng;
 use crate::time::Instant;
 use crate::wire::broadcast::Section;
 
-/// Maximum number of messages being gossiped. At the limit, the oldest is left to anti-entropy.
+/// Maximum number of messages being gossiped. At the limit, the node stops gossiping the oldest message and relies on
+/// anti-entropy to deliver it.
 const MAX_HOT: usize = 1024;
 /// Messages at least this old, in tenths of a second, are not gossiped. Members must pull them instead.
 const MAX_AGE: u16 = 100;

@@ -36,14 +36,15 @@ struct Pending {
 #[derive(Debug)]
 struct Payload {
     parts: u32,
-    /// Whether the tree has confirmed the payload. A target that has just joined may not be in the tree yet.
+    /// Whether the payload was confirmed along the broadcast tree. This does not prove that every handoff target has
+    /// the payload, because a target that has just joined may not be in the tree yet.
     is_confirmed: bool,
     holders: TargetSet,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct MessageHandOver {
-    /// Each chunk of [`MAX_RECEIPT`] messages forms one query.
+    /// The messages to hand off. Each chunk of [`MAX_RECEIPT`] messages forms one receipt query.
     messages: Vec<Pending>,
     payloads: BTreeMap<ShortId, Payload>,
     /// The first history index that has not been scanned yet.
@@ -51,7 +52,8 @@ pub(crate) struct MessageHandOver {
     /// The token of each query.
     tokens: Vec<u16>,
     resends_left: usize,
-    /// The live targets that have responded. Each must receive the payloads, because other members only cache them.
+    /// The live targets that have responded. The handoff waits until each of them has every payload, because other
+    /// members only cache payloads and may evict them.
     answering: TargetSet,
 }
 
@@ -74,7 +76,7 @@ impl MessageHandOver {
             }
             self.messages.push(Pending { index, short, is_acknowledged, holders: 0 });
             if let Some(parts) = broadcast.bulk.parts(short) {
-                // Super-seeding saves bandwidth, but a lost offer would stall the payload for seconds.
+                // End super-seeding. It saves bandwidth, but a lost offer would stall the transfer for seconds.
                 broadcast.bulk.open(short);
                 self.payloads.insert(short, Payload { parts, is_confirmed: false, holders: 0 });
             }
@@ -103,7 +105,7 @@ impl MessageHandOver {
     pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, targets: &HandoffTargets) {
         self.review(broadcast);
         self.answering &= targets.live(cx.table).fold(0, |live, (target, _)| live | target);
-        // More packets would only lengthen the queue of a full uplink.
+        // If packets are still queued, the uplink is saturated, and sending more would only lengthen the queue.
         let has_room = broadcast.intents.is_empty();
         self.resends_left = if has_room { RESENDS_PER_ROUND } else { 0 };
 
@@ -138,7 +140,8 @@ impl MessageHandOver {
         });
     }
 
-    /// Returns whether the receipt confirms something new.
+    /// Handles a target's response to a receipt query, and resends the messages that the target is missing. Returns
+    /// whether the response confirms any message that the target had not confirmed before.
     pub(crate) fn handle_receipt<P: Peer>(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -76,7 +76,8 @@ pub(crate) struct Receipts {
     surveys: Vec<ActiveSurvey>,
     /// Unacknowledged published messages, as `(next check, history index, requests sent)`.
     watched: BinaryHeap<Reverse<(Instant, HistoryIndex, u8)>>,
-    /// The latest receipt requests for messages that were published without any neighbours, each with its token.
+    /// The latest receipt requests, as `(token, messages)`. They ask about messages that this node published while it
+    /// had no neighbours.
     unlinked: Vec<(u16, Vec<HistoryIndex>)>,
 }
 
@@ -228,7 +229,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Whether this node has a message. Omitted content counts as missing only if this node subscribes to the topic.
+    /// Whether this node has a message. If the content was omitted by topic filtering, the message counts as received
+    /// unless this node subscribes to the topic.
     pub(super) fn has_message(&self, id: ShortId) -> bool {
         let wants = |index| self.log.history.omitted(index).is_some_and(|topic| self.topics.may_want(topic));
         self.log.history.find_short(id).is_some_and(|index| !wants(index))

@@ -108,8 +108,9 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Makes one attempt to fetch a message. Returns the pull request to send, if any. The first attempt uses a graft
-    /// instead if a neighbour omitted the content.
+    /// Makes one attempt to fetch a message. Returns the pull request to send, if any. If a neighbour omitted the
+    /// content, the first attempt sends that neighbour a graft (a request to push the message) instead of a pull
+    /// request.
     fn fetch_one(&mut self, cx: &mut Cx<'_, P>, id: MessageId) -> Option<(Target<P>, Wanted)> {
         let Fetch { index, topic, slot, tries, .. } = *self.fetches.open.get(&id)?;
         let gone = self.log.history.id(index) != Some(id);
@@ -154,7 +155,8 @@ impl<P: Peer> Broadcast<P> {
         Some(Target::to(wanting[cx.rng.below(wanting.len())].clone()))
     }
 
-    /// Ends a fetch: the message was withdrawn or has left the history, or nobody has its content.
+    /// Ends a fetch without the content, because the message was withdrawn or has left the history, or because no
+    /// member supplied the content.
     fn stop_fetching(&mut self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash, index: Option<HistoryIndex>) {
         let withdrawn = index.is_some_and(|index| self.log.history.omitted(index).is_none());
         if !withdrawn {

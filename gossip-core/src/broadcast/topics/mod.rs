@@ -36,8 +36,8 @@ pub(crate) struct Topics {
     own: Interests,
     /// Whether this node or a neighbour has ever restricted its topics. Until then, no subscriptions are advertised.
     pub(crate) active: bool,
-    /// Whether the advertised topics need to be recomputed. `branches` holds the links that they were last computed
-    /// from.
+    /// Whether the advertised topics need to be recomputed. `branches` holds the downstream links at the time of the
+    /// last computation.
     pub(crate) changed: bool,
     branches: Slots,
     /// The topic filter for the response to the current packet.
@@ -133,7 +133,7 @@ impl<P: Peer> Broadcast<P> {
         self.links.iter().filter(|(_, link)| link.child).map(|(slot, _)| slot).collect()
     }
 
-    /// Returns the topics subscribed to on this side of a link.
+    /// Returns the topics to advertise on link `except`: those that this node or its other downstream neighbours need.
     fn wanted_here(&self, except: LinkSlot) -> Interests {
         let mut wanted = self.topics.own.clone();
         for slot in self.downstream().iter().filter(|slot| *slot != except) {

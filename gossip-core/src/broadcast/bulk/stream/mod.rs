@@ -20,10 +20,11 @@ use crate::wire::streamed::Status;
 
 /// Maximum number of outstanding orders on a link.
 const MAX_ORDERS: usize = 1024;
-/// For this long after an order, even payloads that are small enough to push are streamed.
+/// For this long after an order on a link, the link streams even payloads that are small enough to push.
 const STREAMING_FOR: Duration = Duration::from_secs(1);
 
-/// Whether this node streams payloads. A configured rate limit implies that its uplink is too slow.
+/// Whether this node streams payloads. Streaming is disabled if `max_bytes_per_second` is set, because a rate limit
+/// implies that the uplink is too slow.
 fn streams(config: &Config) -> bool {
     config.transport.stream.is_some() && config.max_bytes_per_second == 0
 }

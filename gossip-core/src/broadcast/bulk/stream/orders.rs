@@ -53,16 +53,17 @@ struct PendingOrder {
 pub(in crate::broadcast::bulk) struct Orders {
     /// Whether the neighbour accepts orders.
     pub(in crate::broadcast::bulk) are_accepted: bool,
-    /// Whether a short RTT was ever measured. This is never reset, because later samples may include queueing delay.
+    /// Whether an RTT of at most `MAX_STREAM_RTT` was ever measured. This flag is never reset, because later samples
+    /// may include queueing delay.
     is_near: bool,
-    /// Payloads to order, each with its next part.
+    /// Payloads that still have to be ordered, each with the number of the first part that has not been ordered yet.
     wanted: VecDeque<(ShortId, u32)>,
     open: VecDeque<PendingOrder>,
     open_bytes: usize,
     window: usize,
     late: u8,
     last: Option<Instant>,
-    /// Whether any frame has arrived. The timeout for the next one runs from `waits_since`.
+    /// Whether any frame has arrived from the neighbour. The timeout for the next frame is measured from `waits_since`.
     has_received: bool,
     waits_since: Instant,
 }
@@ -83,7 +84,7 @@ impl Orders {
         }
     }
 
-    /// Returns the payloads that are expected from the neighbour, some more than once.
+    /// Returns the ids of the payloads that are expected from the neighbour. An id may appear more than once.
     pub(in crate::broadcast::bulk) fn bodies(&self) -> impl Iterator<Item = ShortId> {
         self.open.iter().map(|open| open.rest.body).chain(self.wanted.iter().map(|(short, _)| *short))
     }
@@ -91,7 +92,7 @@ impl Orders {
     /// Records that a frame arrived from the neighbour.
     pub(in crate::broadcast::bulk) fn on_frame(&mut self, now: Instant, stream: &mut Stream) {
         if !self.has_received || self.window == MAX_WINDOW {
-            // Any earlier silence was due to a slow connection setup or a paused process.
+            // The stream lane works, so attribute any earlier timeout to a slow connection setup or a paused process.
             stream.handle_heard();
         }
         self.has_received = true;

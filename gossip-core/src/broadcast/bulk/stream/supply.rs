@@ -66,7 +66,8 @@ fn step<'a>(body: &'a Body, order: &Order, room: usize) -> Step<'a> {
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Whether a neighbour is going to order the next payload, so that its parts need not be pushed.
+    /// Whether a neighbour has sent an order recently, and is therefore expected to order the next payload too. Parts
+    /// need not be pushed to such a neighbour.
     pub(in crate::broadcast) fn will_order(&self, now: Instant, slot: LinkSlot, is_busy: bool) -> bool {
         let last = self.neighbours.get(slot).and_then(|neighbour| neighbour.supply.last_order);
         last.is_some_and(|at| now < at + if is_busy { REMEMBERED } else { STREAMING_FOR })

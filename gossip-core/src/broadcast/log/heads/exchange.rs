@@ -15,7 +15,7 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::heads::BUCKETS;
 use crate::wire::{Item as _, Writer, tag};
 
-/// Time between two fingerprints.
+/// Minimum interval at which this node sends its fingerprint.
 const INTERVAL: Duration = Duration::from_secs(30);
 /// Once a fingerprint is due, each probe carries it with a probability of `1 / PROBES_PER_DRAW`.
 ///
@@ -31,7 +31,8 @@ pub(crate) struct Exchange {
     announce_at: Instant,
     /// State of the pseudo-random sequence that selects probes.
     draw: u32,
-    /// Whether a request may be served. Each fingerprint sent permits one response.
+    /// Whether this node may answer a request for its heads. It answers at most one request per fingerprint that it
+    /// sends.
     may_respond: bool,
     compare_at: Instant,
     /// The member to which the last request was sent.
@@ -47,7 +48,7 @@ pub(crate) struct Exchange {
 pub(crate) struct Response {
     /// A bit for each bucket that differs.
     buckets: u32,
-    /// The position of the next head in those buckets. It wraps around.
+    /// Index of the next head to send, among the heads in the differing buckets. The index wraps around.
     next: usize,
     left: usize,
 }
@@ -99,7 +100,8 @@ impl Exchange {
         let mine = heads.bucket_hashes();
         let buckets = (0..BUCKETS).filter(|at| mine[*at] != theirs[*at]).fold(0, |bits, at| bits | 1 << at);
 
-        // Start at a random head, because a small queue would always drop the end of a long response.
+        // Start at a random head. Otherwise, a small packet queue on the path would drop the same heads, at the end of
+        // a long response, every time.
         let left = heads.in_buckets(Instant::ZERO, buckets).count();
         (left > 0).then(|| Response { buckets, next: rng.below(left), left })
     }

@@ -1,5 +1,5 @@
-//! The heads (first and last sequence numbers) of all current members, and of the ended generations that published most
-//! recently.
+//! The table of heads (first and last sequence numbers). It covers all current members, and the most recent publishers
+//! among the generations that have ended.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -196,7 +196,8 @@ impl Heads {
         has_new_holes
     }
 
-    /// Evicts the oldest heads of ended generations that exceed the capacity, unless they have a loss to report.
+    /// Evicts the oldest heads of ended generations until their number is within the capacity. A head is kept if it
+    /// still has a loss to report.
     pub(crate) fn forget_oldest(&mut self, has_ended: &dyn Fn(Identity) -> bool) {
         if self.heads.len() <= self.capacity {
             return;
