@@ -18,7 +18,7 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// A member that started at least this many milliseconds before this node counts as a contact that has responded.
+/// Finding a member that started at least this many milliseconds before this node counts as a response from a contact.
 const SENIOR_MS: u64 = 10_000;
 /// How long to wait for a name's remaining addresses, which may be stale or in another address family.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(8);
@@ -29,7 +29,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of members whose keys are copied.
 const MAX_SOURCES: usize = 16;
 
-/// The members that this node has heard from. Each level includes the previous one.
+/// How much of the cluster this node has heard from. Each level includes the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[doc(hidden)]
 #[non_exhaustive]
@@ -53,7 +53,8 @@ pub(super) struct ContactCheck<P> {
     /// How long to wait for a contact. After this time any peer is assumed to belong to the existing cluster, because
     /// the contacts may no longer exist.
     pub(super) contact_timeout: Duration,
-    /// The contacts whose keys this node has copied. `None` until it has a peer or is a cluster of one.
+    /// The level reached, counting only the contacts whose keys this node has copied. `None` until the node has a peer
+    /// or is a cluster of one.
     heard: Option<Heard>,
     copying: Option<ContactSync>,
     check_at: Option<Instant>,
@@ -115,8 +116,8 @@ impl<P: Peer> ContactCheck<P> {
         self.check_at.get_or_insert(now);
     }
 
-    /// Copies the keys of contacts that responded later. The initial sync must have finished, because a node syncs with
-    /// one source at a time.
+    /// Copies the keys of contacts that responded after the initial sync began. The initial sync must have finished,
+    /// because a node syncs with one source at a time.
     pub(super) fn advance(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, wanted: Heard, now: Instant) {
         if self.has_heard(wanted) {
             self.check_at = None;

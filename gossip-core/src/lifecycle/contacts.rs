@@ -26,14 +26,14 @@ pub struct Contacts<P = SocketAddr> {
     contacts: Vec<Contact<P>>,
     lookup_at: Option<Instant>,
     lookup_backoff: Duration,
-    /// Whether a contact is missing, or the member is alone.
+    /// Whether a contact is missing, or this node has no peers.
     is_searching: bool,
     /// Addresses of removed contacts that the node may still be retrying.
     removed: Vec<P>,
     removed_at: Option<Instant>,
     /// The address at which other members see this node. Behind NAT it may be one of the contacts.
     public_address: Option<P>,
-    /// Whether the member votes in the committee.
+    /// Whether this node votes in the committee.
     has_seat: bool,
 }
 
@@ -83,8 +83,8 @@ impl<P: Peer> Contacts<P> {
         self.contacts.iter().any(Contact::has_missing)
     }
 
-    /// Sets whether this node is a committee seat, which must find restarted contacts before they bootstrap a second
-    /// committee. Call [`Self::handle_timeout`] afterwards.
+    /// Sets whether this node is a seat (a voting member of the committee). A seat must find restarted contacts before
+    /// they bootstrap a second committee. Call [`Self::handle_timeout`] afterwards.
     #[doc(hidden)]
     pub fn set_has_seat(&mut self, has_seat: bool) {
         self.has_seat = has_seat;
@@ -106,7 +106,7 @@ impl<P: Peer> Contacts<P> {
         self.contacts.iter().flat_map(Contact::addresses).map(|address| &address.addr)
     }
 
-    /// Returns the next name to resolve. It is not returned again until you pass its result to
+    /// Returns the next name to resolve. The same name is not returned again until you pass the result of the lookup to
     /// [`Self::handle_resolved`].
     pub fn poll_lookup(&mut self) -> Option<String> {
         let contact = self.contacts.iter_mut().find(|contact| contact.lookup == Lookup::Queued)?;
@@ -120,7 +120,7 @@ impl<P: Peer> Contacts<P> {
     }
 
     /// Handles the result of a lookup, and joins through any new addresses. The node's advertised address is skipped,
-    /// but the driver must remove any other address of this node.
+    /// but the driver must remove any other address of this node from `found`.
     pub fn handle_resolved(&mut self, node: &mut Node<P>, now: Instant, name: &str, found: Result<Vec<P>, String>) {
         let Some(contact) = self.contacts.iter_mut().find(|contact| contact.name == name) else { return };
         contact.lookup = Lookup::Idle;

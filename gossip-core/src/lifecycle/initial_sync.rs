@@ -22,7 +22,7 @@ const MIN_SYNC_DELAY: Duration = Duration::from_millis(10);
 const SYNC_DELAY_DIVISOR: u32 = 4;
 /// A member that started this many milliseconds before this node is assumed to have the keys.
 const ESTABLISHED_MS: u64 = 60_000;
-/// If this many sources are still joining themselves, the whole cluster is assumed to be starting.
+/// If this many sources have not finished their own join, the whole cluster is assumed to be starting.
 const MAX_JOINING_SOURCES: usize = 16;
 /// How long to wait for unresponsive contacts and former members, in multiples of `membership.join_retry`.
 const CONTACT_RETRIES: u32 = 3;
@@ -62,7 +62,7 @@ struct Copying {
     source: Option<Source>,
     /// Sources that have not responded.
     silent: BTreeSet<NodeId>,
-    /// Sources that are still joining themselves, and whose keys have been copied.
+    /// Sources that have not finished their own join, and whose keys have been copied.
     joining: BTreeSet<NodeId>,
 }
 
@@ -148,8 +148,8 @@ impl InitialSync {
         node.set_joining(matches!(self.step, Step::Discovering | Step::Copying(_)));
     }
 
-    /// Waits briefly for former peers to find a node that has no contact but itself. If none does, the node becomes a
-    /// cluster of one.
+    /// Handles a node without peers. If it has no contact other than itself, it waits briefly for former peers to find
+    /// it. If none does, the node becomes a cluster of one.
     fn wait_alone<P: Peer>(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
         let retry = node.config().membership.join_retry;
         let wait = if self.had_peers {
@@ -195,8 +195,9 @@ impl InitialSync {
 }
 
 impl Listing {
-    /// Whether members or metadata are missing and still arriving. If `expected` is known, members beyond it do not
-    /// count as progress, because a growing cluster would otherwise keep joining nodes waiting.
+    /// Whether members or metadata are missing and still arriving. Once the `expected` number of members has arrived (0
+    /// means unknown), more members do not count as progress, because a growing cluster would otherwise keep joining
+    /// nodes waiting.
     fn is_pending<P: Peer>(&mut self, node: &Node<P>, expected: usize, now: Instant) -> bool {
         let rows = node.members().since_start().len();
         let complete = rows.saturating_sub(node.membership().missing_profiles());
@@ -279,12 +280,12 @@ pub(super) fn sync_delay<P: Peer>(node: &Node<P>, waited: Duration) -> Duration 
     (waited / SYNC_DELAY_DIVISOR).min(node.config().membership.probe_timeout).max(MIN_SYNC_DELAY)
 }
 
-/// Whether the store cannot accept more keys. That is reported separately, and must not block readiness.
+/// Whether the store cannot accept more keys. A full store is reported separately, and must not block readiness.
 pub(super) fn is_full<P: Peer>(node: &Node<P>) -> bool {
     node.lacks_memory_for_keys() || node.kv().len() + node.kv().deleted_counters() >= node.config().kv.max_entries
 }
 
-/// Returns how many milliseconds before this node a member started, based on their generations.
+/// Returns how many milliseconds earlier a member started than this node, by comparing their generations.
 pub(super) fn head_start_ms<P: Peer>(node: &Node<P>, id: NodeId) -> u64 {
     let member = node.members().get(id).filter(|member| member.status.is_live());
     member.map_or(0, |member| node.identity().generation.saturating_sub(member.generation))

@@ -69,7 +69,7 @@ impl<P: Peer> Readiness<P> {
     }
 }
 
-/// The individual steps, for `gossip-member`, whose committee may require more contacts than readiness does.
+/// Lower-level methods for `gossip-member`, whose committee may need responses from more contacts than readiness does.
 #[doc(hidden)]
 impl<P: Peer> Readiness<P> {
     /// Starts tracking readiness for a member that may bootstrap a committee. Such a member keeps waiting for its

@@ -38,7 +38,7 @@ pub enum ContactFault {
     ForeignKey,
     /// This node has no peers, and has received packets that it could not decode.
     Unreadable,
-    /// The contact was a member, but now none of the contacts is.
+    /// The contact used to be a live member, but now neither it nor any other contact is one.
     Gone,
     /// The cluster has rejected this node's invite. This is reported for all contacts that are not members.
     #[cfg(feature = "access")]
@@ -46,7 +46,8 @@ pub enum ContactFault {
 }
 
 impl ContactFault {
-    /// Returns the cluster's refusal of the node's invite, if any. `gossip-handle` calls it with any set of features.
+    /// Returns the cluster's refusal of the node's invite, if any. This function exists even without the `access`
+    /// feature, so that `gossip-handle` can always call it.
     #[doc(hidden)]
     #[cfg_attr(not(feature = "access"), allow(unused_variables))]
     pub fn of_invite<P: Peer>(node: &Node<P>) -> Option<Self> {

@@ -38,7 +38,7 @@ pub struct Member<'a, P> {
     pub metadata: &'a [u8],
     /// The member's transport hints, such as additional addresses, or empty if they have not been received yet.
     pub hints: &'a [u8],
-    /// The member's zone, or empty if it has none or it has not been received yet.
+    /// The member's zone, or empty if the member has no zone or the zone has not been received yet.
     pub zone: &'a [u8],
 }
 
@@ -86,8 +86,8 @@ impl<'a, P: Peer> Member<'a, P> {
 
 /// A view of the member table, including this node. It is returned by [`crate::Node::members`], and is cheap to create.
 ///
-/// A node that restarted from its journal also lists the previously known members that it has not seen since. They
-/// appear as down once `membership.join_timeout` has passed after startup.
+/// A node that restarted from its journal also lists the previously known members that it has not seen since the
+/// restart. They appear as down once `membership.join_timeout` has passed after startup.
 #[derive(Clone, Copy, Debug)]
 pub struct Members<'a, P> {
     table: &'a Table<P>,
@@ -156,8 +156,8 @@ impl<'a, P: Peer> Members<'a, P> {
         measured.or_else(|| Some(self.table.state(a).coordinate?.round_trip(self.table.state(b).coordinate?)))
     }
 
-    /// Returns why a member is down, or was down before it was marked as left. Returns `None` for a member that has not
-    /// been seen since this node restarted. Takes constant time.
+    /// Returns the verdict that explains why a member is down. A member that was down and was then marked as left keeps
+    /// its verdict. Returns `None` for a member that has not been seen since this node restarted. Takes constant time.
     pub fn why(&self, id: NodeId) -> Option<&'a Verdict> {
         self.table.state(self.table.find(id)?).verdict()
     }

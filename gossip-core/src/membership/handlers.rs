@@ -74,7 +74,7 @@ impl<P: Peer> Membership<P> {
         } else if Self::on_uplink_probe_ack(cx, from, probe.number) {
             // The ping measured the queueing delay of this node's uplink.
         } else if self.on_goodbye_ack(probe.number) {
-            // The ping announced that this node leaves, and the sender now knows that.
+            // The ping announced that this node is leaving, and the sender now knows that.
         } else if self.on_recheck_ack(cx, from.sender, probe.number) {
             // The ping went to a member that this node declared down while it may itself have been isolated.
         } else if self.size_prober.handle_answer(probe.number) {
@@ -95,8 +95,9 @@ impl<P: Peer> Membership<P> {
         cx.uplink.handle_probe_ack(cx.now, number, from.row.map(MemberIndex::number), (usual_rtt, timeout))
     }
 
-    /// Sends a ping to measure the queueing delay on this node's uplink. It goes to the previously measured member if
-    /// possible, because switching to a longer path would look like queueing, and otherwise to `fallback`.
+    /// Sends a ping to measure the queueing delay on this node's uplink. The ping goes to the previously measured
+    /// member, because switching to a longer path would look like queueing. If that member cannot be used, it goes to
+    /// `fallback`.
     pub(crate) fn probe_uplink(&mut self, cx: &mut Cx<'_, P>, fallback: &Target<P>) {
         let probed_peer = cx.uplink.probed_peer.filter(|_| !cx.uplink.backlog.is_asking());
         let last_member = probed_peer.and_then(|probed| cx.table.get(MemberIndex(probed.peer as u32)));
@@ -261,8 +262,8 @@ impl<P: Peer> Membership<P> {
 
     /// Compares the sender's table fingerprint with the local one, and schedules anti-entropy if they differ.
     ///
-    /// An unknown sender is recorded so that this node can join it later, and a sender that is considered down is
-    /// notified.
+    /// An unknown sender is recorded so that this node can join it later, and a sender that is considered down is told
+    /// so.
     fn compare_tables(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
         let has_room = cx.table.live().len() < cx.config.membership.max_members;
         let is_new = from.row.map_or(has_room, |index| cx.table.row(index).member.generation < from.sender.generation);
@@ -285,8 +286,8 @@ impl<P: Peer> Membership<P> {
         self.notify_if_down(cx, from);
     }
 
-    /// If this node considers the sender down, immediately sends it the verdict so that it can refute it (Lifeguard's
-    /// buddy system, §IV-C).
+    /// If this node considers the sender down, immediately sends it the verdict, which the sender can then refute
+    /// (Lifeguard's buddy system, §IV-C).
     #[cfg_attr(feature = "fast", inline)]
     pub(super) fn notify_if_down(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if let Some(index) = down_sender(cx, from) {

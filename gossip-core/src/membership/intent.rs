@@ -26,8 +26,8 @@ pub(crate) enum Intent {
     ConflictProbe(u32),
     /// This node's leave announcement, with a ping to get it acknowledged.
     Goodbye(u32),
-    /// An encrypted ping that any generation of an unresponsive member can decrypt, unlike ordinary pings after it has
-    /// restarted. It is sent only if this node has a keyring.
+    /// An encrypted ping that any generation of an unresponsive member can decrypt. A member that has restarted cannot
+    /// decrypt ordinary pings, which are addressed to its previous generation. Sent only if this node has a keyring.
     #[cfg(feature = "sealed")]
     PingAnyGeneration(u32),
     PingRequest(PingRequest),

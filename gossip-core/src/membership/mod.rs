@@ -242,9 +242,9 @@ impl<P: Peer> Membership<P> {
         Ok(())
     }
 
-    /// Whether to process all sections from this sender. That requires it to send from a member's address, have its
-    /// identity in the table, or be a contact. Other senders are limited to requests and responses, because a single
-    /// forged packet could otherwise redirect all traffic for a member to an arbitrary address.
+    /// Whether to process all sections from this sender. The sender must use a member's address, have its identity in
+    /// the table, or be a contact. Other senders are limited to requests and responses, because a single forged packet
+    /// could otherwise redirect all traffic for a member to an arbitrary address.
     pub(crate) fn accepts_sections_from(&self, table: &Table<P>, source: &Source<'_, P>) -> bool {
         source.is_known()
             || source.row.is_some_and(|row| table.row(row).member == source.sender)
@@ -256,7 +256,7 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn trusts_unknown_sender(&self, source: &Source<'_, P>, proof: Proof) -> bool {
         match proof {
             Proof::Unsealed => true,
-            // A packet from outside the table may be a replay from a member that has since been removed.
+            // A packet whose sender is not in the table may be a replay from a member that has since been removed.
             Proof::Fresh => source.row.is_some() || self.handshakes.get(source.addr).is_some(),
             Proof::MaybeReplayed => false,
             #[cfg(feature = "identities")]

@@ -76,7 +76,8 @@ impl<P: Peer> Membership<P> {
         if cx.table.alive() < cx.table.live().len() {
             self.rejoin_if_isolated(cx);
         }
-        // A small partition has few members to search for the rest of the cluster, so each of them tries more often.
+        // On the small side of a partition, only a few members can search for the rest of the cluster, so each of them
+        // tries more often.
         if self.is_in_minority(cx.table) && cx.table.alive() <= cx.config.membership.suspicion.observers {
             self.ping_a_down_member(cx);
         }

@@ -1,9 +1,10 @@
 //! Decides whether a join request may merge two clusters. Addresses get reused, so the node that responds may belong to
 //! an unrelated cluster.
 //!
-//! Only a join to a contact (seed node) can merge. It does so if no member has ever been seen at that address, if this
-//! node has no peers, or if the response shows that both belong to the same cluster. A known member id shows this, and
-//! so does a shared keyring if the address came from a DNS name.
+//! Only a join to a contact (seed node) can merge clusters. The merge is allowed if no member has ever been seen at
+//! that address, if this node has no peers, or if the response shows that both nodes belong to the same cluster. The
+//! response shows this if it comes from a known member id or, for an address from a DNS name, if the responder has the
+//! same keyring.
 
 use super::AddressBook;
 use super::entry::{Entry, State};

@@ -21,8 +21,8 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// How long a contact is also retried between rounds after it leaves. It may restart without its state, in which case
 /// it forms a separate cluster until another member contacts it.
 pub(crate) const RESTART_TIME: Duration = Duration::from_secs(30);
-/// During `RESTART_TIME`, the whole cluster retries the contact about as often as this many members would if each
-/// retried three times per `membership.join_retry`.
+/// Limits the cluster-wide retry rate during `RESTART_TIME`. In a cluster of up to this size, each member retries the
+/// contact three times per `membership.join_retry`. In a larger one, each retries proportionally less often.
 const EAGER_MEMBERS: usize = 8;
 
 #[derive(Debug)]
@@ -112,8 +112,8 @@ impl<P: Peer> Membership<P> {
         }
 
         if let Some(index) = self.ping_a_down_member(cx) {
-            // If this node receives nothing, its datagrams may be blocked, and only a join gets a response over the
-            // stream lane.
+            // If this node receives nothing, its datagrams may be blocked. Send a join as well, because only a join
+            // gets a response over the stream transport.
             let needs_join = self.is_isolated(cx) && cx.config.transport.stream.is_some();
             // If both sides have declared each other down, an encrypted ping does not authenticate the sender
             // sufficiently. A join does, through its cookie.
@@ -132,8 +132,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Retries a contact regardless of backoff, and allows a merge. All contacts may have restarted and created a new
-    /// cluster id.
+    /// Retries a contact regardless of backoff, and allows a merge, because all contacts may have restarted and created
+    /// a new cluster id.
     pub(crate) fn join_as_if_alone(&mut self, cx: &mut Cx<'_, P>) {
         self.retry_contact(cx, true, &|entry| entry.source != AddressSource::Snapshot);
     }

@@ -24,8 +24,8 @@ const INITIAL_JOINS: usize = 8;
 /// Maximum number of down or absent members in a snapshot. On restore, up to this many of its live members are also
 /// tracked as absent.
 const MAX_SAVED: usize = 64;
-/// Maximum number of live members in a snapshot. One responsive member is enough to rejoin, and every change rewrites
-/// the list.
+/// Maximum number of live members in a snapshot. One responsive member is enough to rejoin, and the limit keeps it
+/// cheap to rewrite the list on every change.
 const MAX_LIVE_SAVED: usize = 4096;
 
 /// A member's entry in a snapshot.
@@ -38,8 +38,8 @@ pub(crate) struct SavedMember<P> {
 
 #[derive(Debug)]
 pub(super) struct Restored<P> {
-    /// The restored members that have hints. They are kept after a member enters the table, because its profile arrives
-    /// later.
+    /// The restored members that have hints. An entry is kept even after its member enters the table, because the
+    /// member's current hints arrive later, with its profile.
     hinted: Vec<SavedMember<P>>,
     expires_at: Instant,
     /// The cluster size before the restart, or 0 if the former members' ids are known.
@@ -62,12 +62,14 @@ impl<P: Peer> AddressBook<P> {
     }
 
     /// Estimates the number of absent members when only their addresses are known. Members may have returned with new
-    /// addresses, so each of the table's `rows` is assumed to account for one.
+    /// addresses, so each of the `rows` in the member table is assumed to be one of the members from before the
+    /// restart.
     pub(in crate::membership) fn unnamed(&self, rows: usize) -> usize {
         self.remembered().take(self.restored.cluster_size.saturating_sub(rows)).count()
     }
 
-    /// Records that the list of former members now accounts for the absent ones.
+    /// Stops estimating the number of absent members from their addresses, because the list of former members now
+    /// identifies them by id.
     #[cfg(feature = "kv")]
     pub(in crate::membership) fn record_ids_known(&mut self) {
         self.restored.cluster_size = 0;

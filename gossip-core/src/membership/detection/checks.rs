@@ -43,7 +43,8 @@ pub(in crate::membership) enum Stage {
     Suspected,
 }
 
-/// A report (*claim*) that a live member has failed or left. It is accepted if that member does not respond to pings.
+/// A report (*claim*) that a live member has failed or left. The report is accepted if that member does not respond to
+/// pings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) struct PendingClaim {
     pub(in crate::membership) claim: Claim,
@@ -128,8 +129,8 @@ impl Check {
         self.pings_before_stall = self.pings_sent;
     }
 
-    /// Whether this ping predates a local stall. Its ack may have waited in the socket buffer, so it is not a valid
-    /// round-trip sample.
+    /// Whether the ping with this number predates a local stall. Its ack may have waited in the socket buffer, so it is
+    /// not a valid round-trip sample.
     pub(super) fn is_from_before_stall(&self, number: u32) -> bool {
         number.wrapping_sub(self.number) < self.pings_before_stall
     }
@@ -207,8 +208,8 @@ impl Checks {
         }
     }
 
-    /// Retains a closed check whose acks may still arrive. Only expired checks are evicted, because otherwise none
-    /// would be retained for long enough when many members are slow.
+    /// Retains a closed check whose acks may still arrive. If the list is full, the new check is dropped unless the
+    /// oldest has expired. Always evicting the oldest would retain no check for long enough when many members are slow.
     pub(super) fn await_late_acks(&mut self, now: Instant, check: Check) {
         if self.unanswered.front().is_some_and(|oldest| oldest.age(now) >= MAX_LAG) {
             self.unanswered.pop_front();

@@ -11,7 +11,7 @@
 //!
 //! Apart from the probe schedule, two things start a check. One is a *claim*, a gossiped report that a member is down
 //! or has left, which this node verifies with its own pings. The other is a missed heartbeat: a ping can *promise* when
-//! its sender will ping again, and that ping did not arrive.
+//! its sender will ping again, and a check starts if the promised ping does not arrive.
 //!
 //! An `index` identifies a member's table row. A node is *isolated* if it receives no packets from any member.
 //!
@@ -142,8 +142,8 @@ impl<P: Peer> Membership<P> {
         self.set_check_timer(cx, index, timeout);
     }
 
-    /// Whether the member has missed a ping of its open check, or has been reported down. Gossip sent to it may be
-    /// wasted.
+    /// Whether the member has missed a ping of its open check, or has been reported down. If so, gossip sent to the
+    /// member may be wasted.
     pub(crate) fn may_be_down(&self, table: &Table<P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(table, index) else { return false };
         check.claim.is_some() || check.pings_sent > 1
@@ -221,8 +221,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// If an ack belongs to a check, records its round-trip time and closes the check. Returns whether it belonged to
-    /// one.
+    /// If an ack belongs to a check, records its round-trip time and closes the check. Returns whether the ack belonged
+    /// to a check.
     pub(in crate::membership) fn on_check_ack(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -3,8 +3,8 @@
 //!
 //! Replies from helpers show that the requester is not isolated. Without them it *abstains* from reporting the member
 //! (Lifeguard, arXiv 1707.00788 §IV-A), which protects the cluster from false reports. The application still sees the
-//! member as suspect, and the rounds continue until it responds, helpers reply, or the requester [declares it down
-//! alone](Membership::try_declare_down_alone).
+//! member as suspect, and the rounds continue until the member responds, helpers reply, or the requester [declares it
+//! down alone](Membership::try_declare_down_alone).
 
 use core::time::Duration;
 
@@ -254,7 +254,8 @@ impl<P: Peer> Membership<P> {
         let number = cx.rng.u32();
         let row = cx.table.row(index);
         let requester = Requester { addr: from.addr.clone(), request_number: request.number };
-        // If this node's own probes are backlogged, it would help too late and delay its acks further.
+        // Drop the request if this node's own probes are backlogged. The ping would be sent too late to help, and would
+        // delay this node's acks further.
         if !timing::is_output_delayed(cx) && self.indirect.begin(index, row.member, requester, number, retry_at) {
             self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Ping { number, promise: 0 });
         } else {
@@ -262,8 +263,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles the timeouts of pings that this node sent as a helper. It retries once, and then reports the failure to
-    /// the requester.
+    /// Handles the timeouts of pings that this node sent as a helper. This node retries each ping once, and then
+    /// reports the failure to the requester.
     pub(in crate::membership) fn handle_indirect_timeouts(&mut self, cx: &mut Cx<'_, P>) {
         loop {
             let ack_deadline = |target| cx.now + ack_timeout(cx, target);

@@ -21,8 +21,8 @@ pub(super) fn ranked<P: Peer>(table: &Table<P>, subject: MemberIndex, count: usi
     highest_ranked(table, subject, count, &mut table.live().iter().map(|at| MemberIndex(*at)))
 }
 
-/// Like [`ranked`], but incrementally updates the result from an earlier table revision. It scans the whole table only
-/// if one of those observers has changed, or too many rows have.
+/// Like [`ranked`], but incrementally updates the result from an earlier table revision. The whole table is scanned
+/// only if the row of a previous observer has changed, or if too many rows have changed.
 pub(super) fn ranked_again<P: Peer>(
     table: &Table<P>,
     subject: MemberIndex,

@@ -14,10 +14,12 @@ use crate::time::Instant;
 /// Minimum number of missing members for a partition, unless this node has lost all its peers. Fewer are treated as
 /// individual crashes, whatever the cluster size. This is also the smallest cluster that reports partitions.
 const MIN_MISSING: usize = 3;
-/// A partition is reported when at least one in this many known members is missing. A quarter corresponds to one of
-/// four availability zones, and is more than a rack failure or a rolling replacement affects.
+/// A partition is reported when the missing members make up at least 1/N of the known members, where N is this value. A
+/// quarter corresponds to one of four availability zones, and is more than a rack failure or a rolling replacement
+/// affects.
 const MIN_MISSING_DIVISOR: usize = 4;
-/// A partition is reported again when the counts have changed by one in this many known members.
+/// A partition is reported again when the counts have changed by at least 1/N of the known members, where N is this
+/// value.
 const MIN_CHANGE_DIVISOR: usize = 8;
 /// Maximum delay of a report while the counts keep changing, as a multiple of `suspicion.patience`.
 const MAX_REPORT_DELAY_FACTOR: u32 = 4;

@@ -1,9 +1,9 @@
 //! Decides by quorum whether a suspected member is down, similar to Rapid (Suresh et al., ATC 2018 §4.1).
 //!
-//! Each member has a few *observers*, on which all members agree. A node whose probe fails (an *accuser*) notifies only
-//! the suspect's observers, which then ping the suspect themselves. When enough of them have had no ack for the
-//! suspicion timeout, one declares the suspect down and gossips that *verdict*. Receivers treat the verdict as an
-//! unverified *claim*, and ping the suspect before they accept it. Any node that gets an ack sends a *veto*, which
+//! Each member has a few *observers*, and all members agree on who they are. A node whose probe fails (an *accuser*)
+//! notifies only the suspect's observers, which then ping the suspect themselves. When enough of them have had no ack
+//! for the suspicion timeout, one declares the suspect down and gossips that *verdict*. Receivers treat the verdict as
+//! an unverified *claim*, and ping the suspect before they accept it. Any node that gets an ack sends a *veto*, which
 //! cancels the suspicion.
 //!
 //! Observers are selected from the members that this node does not suspect, so any two survivors form a quorum. A node
@@ -28,10 +28,12 @@ use crate::protocol::{Cx, Source, Target};
 use crate::time::millis;
 use crate::wire::membership::Suspicion;
 
-/// Number of pings sent to a suspect at the fast rate of four per probe interval. After that, it gets one per interval.
+/// Number of pings sent to a suspect at the fast rate of four per probe interval. After that, the suspect is pinged
+/// once per interval.
 const MAX_FAST_PINGS: u8 = 24;
-/// A node that decides alone extends its timeout for each member that could have confirmed, up to this many. The more
-/// members are unresponsive at the same time, the more likely it is that this node is at fault.
+/// A node that declares a member down without confirmations first waits longer for each member that could have
+/// confirmed, counting at most this many members. The more members are unresponsive at the same time, the more likely
+/// it is that this node is at fault.
 const MAX_CONFIRMERS: usize = 5;
 /// Replaces [`MAX_CONFIRMERS`] if another member has also reported the suspect.
 const MAX_CONFIRMERS_IF_SECONDED: u32 = 2;
@@ -46,7 +48,8 @@ pub(in crate::membership) enum Evidence {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Starts suspecting a member that does not respond, although the helpers that were asked to ping it do.
+    /// Starts suspecting an unresponsive member. The helpers that were asked to ping it have replied, so this node is
+    /// not isolated.
     pub(in crate::membership) fn suspect(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         check.stage = Stage::Suspected;
@@ -192,8 +195,8 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Starts verifying a claim that a member is down or has left. It is accepted if the member does not respond to
-    /// this node either.
+    /// Starts verifying a claim that a member is down or has left. The claim is accepted if the member does not respond
+    /// to this node either.
     pub(in crate::membership) fn on_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) {
         if self.checks.get(cx.table, index).is_none() {
             self.probe(cx, index, None);
@@ -254,8 +257,8 @@ impl<P: Peer> Membership<P> {
 
         let member = check.member;
         let accusations = check.accusations.take();
-        // Keep waiting for the ack. It is the only way to measure a slow member whose path probes or helpers respond
-        // first.
+        // Keep waiting for the direct ack. If a path probe or a helper showed first that the member is alive, that ack
+        // is the only way to measure how slow the member is.
         if check.stage != Stage::Direct {
             self.checks.await_late_acks(cx.now, check);
         }
@@ -354,7 +357,7 @@ impl<P: Peer> Membership<P> {
         let timeout = timing::suspicion_timeout(cx, index);
         let refutations = cx.table.state(index).refutations();
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-        // Other members' reports can account for at most half of the suspicion timeout.
+        // A report can backdate the start of the suspicion by at most half of the suspicion timeout.
         let age = Duration::from_millis(u64::from(suspicion.age) * 100).min(timeout / 2);
         let silent_since = cx.now.saturating_sub(age);
         // If the suspect has proved to be alive since the reported time, the report refers to an earlier outage.

@@ -10,7 +10,7 @@ use crate::time::Instant;
 /// Number of members kept in [`Responders`].
 const MAX_RESPONDERS: usize = 8;
 
-/// The most recent responders and their response times, newest first.
+/// The members that responded most recently, each with the time at which its last response arrived, newest first.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Responders(SmallVec<[(Instant, MemberIndex); MAX_RESPONDERS]>);
 

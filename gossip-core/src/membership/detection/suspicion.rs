@@ -103,7 +103,7 @@ mod tests {
         Instant::from_micros(seconds * 1_000_000)
     }
 
-    /// Returns a table that contains only this node, the node's id, and an empty case with the node as its only
+    /// Returns a table that contains only this node, the node's id, and empty `Accusations` with the node as its only
     /// observer.
     fn observed_by_me() -> (Table<u64>, NodeId, Accusations) {
         let mut rng = crate::random::Rng::new([1; 32]);

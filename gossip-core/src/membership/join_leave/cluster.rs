@@ -74,7 +74,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Adds the address at which this node sees the receiver.
+    /// Writes the receiver's address as this node sees it, which may differ from the advertised one behind NAT.
     pub(in crate::membership) fn write_seen(to: &P, packet: &mut Writer<'_>) {
         _ = packet.section(tag::SEEN_AT, |w| w.peer(to));
     }
@@ -96,7 +96,7 @@ impl<P: Peer> Membership<P> {
                     let hidden = from.lane == Lane::Stream || seen != cx.table.row(crate::membership::ME).addr;
                     cx.table.signals.raise(Signal::Welcomed { row, addr: from.addr.clone(), hidden });
                 }
-                // Ignore connections, because their source port is ephemeral.
+                // Ignore an address observed on a stream connection, because its source port is ephemeral.
                 if from.lane == Lane::Datagram {
                     self.seen_at(cx, seen);
                 }
@@ -150,7 +150,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Merges in the id of the cluster that has accepted this node.
+    /// Learns the id of the cluster that has accepted this node. If this node already has a cluster id, the lower one
+    /// is kept.
     pub(in crate::membership) fn joined_cluster(&mut self, from: &Source<'_, P>) {
         let received = self.cluster.received.take().filter(|(sender, _)| *sender == from.sender);
         self.learn_cluster(received.and_then(|(_, received)| received.id));

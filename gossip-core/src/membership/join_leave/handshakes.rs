@@ -13,8 +13,8 @@ pub(in crate::membership) const MAX_HANDSHAKES: usize = 64;
 /// matters because many members may join through one contact on a slow link.
 const ATTEMPTS_BEFORE_BACKOFF: u32 = 3;
 const MAX_DOUBLINGS: u32 = 2;
-/// Maximum wait for a contact's second response, in units of `join_retry`. The first response may have been slow only
-/// because the contact was down.
+/// Maximum wait for a contact's second response, in units of `join_retry`. The wait is based on how long the first
+/// response took, and is capped because that response may have been slow only because the contact was down.
 const MAX_RESPONSE_WAIT: u32 = 8;
 /// Number of retries that reuse a cookie, so that one lost packet does not restart the handshake. Later retries omit
 /// it, because a contact that has restarted may be unable to decrypt requests that have a cookie.
@@ -163,8 +163,8 @@ impl<P: Clone + Eq> Handshakes<P> {
     }
 
     /// Stores a cookie, and returns whether to respond to it. Only the first cookie after a JOIN is used, because a
-    /// slow contact sends one for every retry. Its next response may take just as long, so retries are postponed
-    /// accordingly.
+    /// slow contact sends one for every retry. The contact's next response may take as long as this one did, so retries
+    /// are postponed accordingly.
     pub(in crate::membership) fn accept_cookie(
         &mut self,
         now: Instant,

@@ -38,7 +38,7 @@ pub(in crate::membership) enum PeerStatus {
 struct UnknownSender<P> {
     sender: Identity,
     addr: P,
-    /// When to send it a join request if it is still unknown.
+    /// When to send the node a join request, if it is still unknown by then.
     at: Instant,
 }
 
@@ -68,8 +68,8 @@ impl<P: Peer> Joining<P> {
 impl<P: Peer> Membership<P> {
     /// Joins through a contact supplied by the application, and reports the outcome.
     pub(crate) fn join(&mut self, cx: &mut Cx<'_, P>, contact: P, source: AddressSource) -> Result<(), CommandError> {
-        // Contacts that are resolved during the handoff of a graceful leave are still joined, because one of them may
-        // be the only member that can receive this node's writes.
+        // During the handoff of a graceful leave, this node still joins through newly resolved contacts, because one of
+        // them may be the only member that can receive this node's writes.
         let is_allowed = if source == AddressSource::Join { self.accepts_commands() } else { self.is_running() };
         if !is_allowed {
             return Err(CommandError::Leaving);

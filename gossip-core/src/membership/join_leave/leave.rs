@@ -1,5 +1,5 @@
-//! Graceful leave. The node first hands off the data that only it may have, and then gossips a leave announcement (its
-//! *goodbye*). It can also announce the departure of a member that is down.
+//! Graceful leave. The node first hands off any data that no other member may have yet, and then gossips a leave
+//! announcement (its *goodbye*). It can also announce the departure of a member that is down.
 
 use gossip_collections::SmallVec;
 
@@ -109,9 +109,9 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Announces that a member that is down has left. The record keeps the incarnation in which it failed, so that it
-    /// can return with a higher one. The call can be repeated for members that missed it, because anti-entropy covers
-    /// only live members.
+    /// Announces that a member that is down has left. The record keeps the incarnation in which the member failed, so
+    /// that the member can return with a higher one. Calling this again repeats the announcement for members that
+    /// missed it, because anti-entropy covers only live members.
     pub(crate) fn force_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
         if !self.accepts_commands() {
             return Err(CommandError::Leaving);

@@ -100,8 +100,8 @@ impl<P: Peer> Namesakes<P> {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Handles a record with this node's id that may come from a namesake. Returns true if the refutation must wait for
-    /// the result of a probe.
+    /// Handles a record with this node's id that may come from a namesake. Returns true if this node must wait for the
+    /// result of a conflict probe before it refutes the record.
     pub(in crate::membership) fn check_id_conflict(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
         let mine = cx.table.row(ME);
         let later = (record.member.generation, record.incarnation) >= (cx.me.generation, mine.incarnation);
@@ -129,7 +129,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Handles a ping whose sender uses this node's id, or an id that the table has at another address. Returns true if
-    /// it responded with a ping, in which case no ack is sent because the address is unverified.
+    /// this node responded with a ping of its own, in which case no ack is sent because the address is unverified.
     #[cfg_attr(feature = "fast", inline)]
     pub(in crate::membership) fn pinged_by_namesake(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let Some(index) = from.row.filter(|_| self.is_running()) else { return false };

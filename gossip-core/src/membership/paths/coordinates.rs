@@ -21,8 +21,9 @@ const ONE: i64 = 1 << 16;
 const ERROR: i64 = 255;
 /// The highest wire error at which a coordinate is considered reliable. It corresponds to 25 % of the round-trip time.
 const MAX_RELIABLE_ERROR: u8 = 64;
-/// A sample moves the coordinate by at most its deviation divided by this value, the inverse of Vivaldi's c_c (§2.5).
-/// The step is larger than in the paper, because the round-trip times are already smoothed.
+/// A sample moves the coordinate by at most the sample's deviation (measured minus predicted round-trip time) divided
+/// by this value, which is the inverse of Vivaldi's c_c (§2.5). The step is larger than in the paper, because the
+/// round-trip times are already smoothed.
 const STEP_DIVISOR: i64 = 2;
 /// The corresponding divisor for the error estimate, which is the inverse of c_e.
 const ERROR_DIVISOR: i64 = 4;
@@ -101,8 +102,8 @@ impl Coordinates {
         Self { at, height, error, samples: 0, measured: None, packed: pack(at, height, error) }
     }
 
-    /// Whether the ack to this ping should carry the coordinate. Random pings always get it, because their sender may
-    /// not ping again soon.
+    /// Whether the ack to this ping should carry the coordinate. The ack to a random ping always does, because the
+    /// sender may not ping again soon.
     pub(in crate::membership) fn is_due_in_ack(&self, ping: Ping) -> bool {
         ping.promise == 0 || ping.probe.number % SEND_EVERY == 0 || self.samples < WARM_UP_SAMPLES
     }
@@ -140,8 +141,8 @@ impl Coordinates {
         self.packed = pack(self.at, self.height, self.error);
     }
 
-    /// Stores a member's coordinate. This node updates its own coordinate only if the member's arrived with the ack to
-    /// one of this node's pings.
+    /// Stores a member's coordinate. This node updates its own coordinate only if the member's coordinate arrived with
+    /// the ack to one of this node's pings.
     pub(in crate::membership) fn learn<P: Peer>(
         &mut self,
         table: &mut Table<P>,

@@ -1,5 +1,5 @@
-//! Tracks which members are reachable over the stream lane. Every packet states whether its sender accepts frames, and
-//! the transport reports the addresses to which it could not connect.
+//! Tracks which members are reachable over the stream lane. Every packet states whether its sender accepts *frames*
+//! (packets sent over a stream such as TCP), and the transport reports the addresses to which it could not connect.
 
 use crate::lane::Lane;
 use crate::membership::Membership;

@@ -19,8 +19,8 @@ use crate::peer::Peer;
 use crate::time::Instant;
 
 impl<P: Peer> Table<P> {
-    /// Records a round-trip sample for this member. Returns true if it shows that this node has recovered from a
-    /// receive lag.
+    /// Records a round-trip sample for this member. Returns true if the sample shows that this node has recovered from
+    /// a receive lag, a period in which it read all packets late.
     pub(super) fn record_rtt(&mut self, now: Instant, index: MemberIndex, rtt: Duration) -> bool {
         let answer = self.paths.own_delay.lag.answered(now, rtt);
         if let Answer::Recovered(longest) = answer {
@@ -33,7 +33,7 @@ impl<P: Peer> Table<P> {
     }
 
     /// Discards the estimates that a receive lag has inflated, now that responses arrive within `rtt`. This scans all
-    /// members, once per lag.
+    /// members, but runs only once per lag.
     fn forget_lag(&mut self, rtt: Duration) {
         self.paths.typical.reset(rtt);
         for index in (0..self.peak() as u32).map(MemberIndex) {
@@ -89,9 +89,9 @@ impl<P: Peer> Table<P> {
         self.state(index).health().map_or(Duration::ZERO, |health| health.ack_delay.timeout(now))
     }
 
-    /// Like [`Self::response_timeout`], but for a member that has been reported down. Without enough samples, it
-    /// assumes the latency of the faster members, because a false positive is corrected quickly, whereas a long timeout
-    /// would delay the detection of every real failure.
+    /// Like [`Self::response_timeout`], but for a member that has been reported down. If the path has no estimate of
+    /// its own, this assumes the latency of the faster members. A false positive is corrected quickly, whereas a long
+    /// timeout would delay the detection of every real failure.
     pub(super) fn timeout_for_reported(&self, index: MemberIndex) -> Duration {
         self.path_like(index, self.paths.typical.prompt_round_trip()).timeout()
     }

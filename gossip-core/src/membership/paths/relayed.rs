@@ -50,7 +50,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Whether a join request should be encrypted for any generation at the address, because a restarted member cannot
-    /// decrypt packets for its previous one.
+    /// decrypt packets addressed to its previous generation.
     pub(crate) fn joins_any_generation(&self, table: &Table<P>, contact: &P) -> bool {
         table.paths.connectivity.lacks_datagrams()
             || self.joining.peer_status == PeerStatus::Isolated
@@ -61,7 +61,7 @@ impl<P: Peer> Membership<P> {
         self.handshakes.get(contact).is_some_and(|handshake| handshake.asked_at.is_some())
     }
 
-    /// Also sends a join request over the stream lane if datagrams may be blocked.
+    /// Sends a second copy of a join request over the stream lane if datagrams may be blocked.
     pub(in crate::membership) fn join_by_stream(&mut self, cx: &mut Cx<'_, P>, contact: &P) {
         let has_stream = cx.config.transport.stream.is_some();
         self.joining.peer_status = match self.joining.peer_status {
@@ -84,7 +84,8 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Handles an encrypted packet from a member. If the member is considered down and sends from a new address, it may
-    /// have moved behind NAT during a partition. A join to that address notifies it of the verdict.
+    /// have moved behind NAT during a partition. This node then schedules a join to the new address, through which the
+    /// member learns that it was declared down.
     pub(crate) fn check_moved(&mut self, cx: &Cx<'_, P>, index: MemberIndex, from: &P) {
         let row = cx.table.row(index);
         if row.status == Status::Down && row.addr != *from && self.is_running() {
@@ -108,8 +109,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Rejoins if this node receives no packets, because its datagrams may be blocked. Members that do not know it, or
-    /// consider it down, respond over the stream lane only to a join.
+    /// Rejoins if this node receives no packets, because its datagrams may be blocked. Members that do not know this
+    /// node, or consider it down, respond over the stream lane only to a join.
     pub(in crate::membership) fn rejoin_if_isolated(&mut self, cx: &mut Cx<'_, P>) {
         if cx.config.transport.stream.is_none() || !self.is_isolated(cx) {
             return;
@@ -124,8 +125,8 @@ impl<P: Peer> Membership<P> {
         self.rejoin_behind_nat(cx, |status| status != Status::Left);
     }
 
-    /// Rejoins through a contact whose status satisfies `is_chosen`, and that was reached at an address other than its
-    /// advertised one.
+    /// Rejoins through a random contact that was reached at an address other than its advertised one, as happens behind
+    /// NAT. Only contacts whose status satisfies `is_chosen` are considered.
     pub(in crate::membership) fn rejoin_behind_nat(&mut self, cx: &mut Cx<'_, P>, is_chosen: fn(Status) -> bool) {
         let table = &*cx.table;
         let fits = |(id, addr): &&(NodeId, P)| {
@@ -138,7 +139,8 @@ impl<P: Peer> Membership<P> {
         let chosen = table.signals.contacts().iter().filter(fits).nth(cx.rng.below(count));
         if let Some((_, addr)) = chosen.cloned() {
             self.retry_join(cx, &addr);
-            // A restarted contact may reject the join, but an unknown node's ping makes it send a join request itself.
+            // A restarted contact may reject the join, so ping it too. A ping from an unknown node makes the contact
+            // send a join request of its own.
             self.intents.push(cx.stats, Target::to(addr), Intent::Ping { number: cx.rng.u32(), promise: 0 });
         }
     }

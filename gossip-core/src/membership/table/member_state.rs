@@ -47,7 +47,7 @@ pub(in crate::membership) struct MemberState {
     pub(super) list_position: u32,
     /// Index of the member's open check, or [`checks::NONE`].
     pub(in crate::membership) check: u16,
-    /// Number of the last received table page that listed the member.
+    /// The sequence number of the most recently received table page that listed the member.
     pub(in crate::membership) page: u16,
     /// The member's relative probability of being selected as a gossip target.
     pub(in crate::membership) weight: u16,
@@ -61,7 +61,8 @@ const _: () = assert!(size_of::<MemberState>() <= 48);
 pub(in crate::membership) struct Health {
     pub(in crate::membership) refutations: Refutations,
     pub(in crate::membership) ack_delay: AckDelay,
-    /// Rate limit for verifying the verdicts that this member has issued, and claims that this member has left.
+    /// Rate limit for verifying two kinds of claims: verdicts that this member has issued against others, and reports
+    /// that this member has left.
     pub(in crate::membership) claims: ReportLimiter,
     /// Rate limit for acting on this member's suspicion reports.
     pub(in crate::membership) suspicions: ReportLimiter,

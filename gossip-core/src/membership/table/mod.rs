@@ -32,7 +32,7 @@ const RECENT: usize = 10;
 /// Number of revisions remembered for [`Table::changed_since`].
 const REVISIONS: u64 = 64;
 
-/// All known members. Only membership changes the table.
+/// All known members. Only the membership protocol modifies the table.
 #[derive(Debug)]
 pub(crate) struct Table<P> {
     pub(super) key: ClusterKey,
@@ -52,7 +52,7 @@ pub(crate) struct Table<P> {
     pub(super) buckets: Box<[Bucket; 1 << LOG_BUCKETS]>,
     pub(super) fingerprint: u64,
     revision: u64,
-    /// A ring buffer with the row changed by each recent revision.
+    /// A ring buffer that records, for each recent revision, the index of the row that changed.
     revised: [u32; REVISIONS as usize],
     /// The network's packet loss, estimated from the first ping of each probe.
     pub(crate) loss: Loss,

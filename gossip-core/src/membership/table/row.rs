@@ -29,7 +29,8 @@ pub(crate) const ME: MemberIndex = MemberIndex(0);
 pub enum Status {
     /// The member is considered healthy.
     Alive,
-    /// The member is not responding to this node, but still counts as live. Other members may not suspect it.
+    /// The member is not responding to this node, but still counts as live. Other members do not necessarily suspect
+    /// it.
     Suspect,
     /// The member failed.
     Down,
@@ -47,12 +48,13 @@ impl Status {
 /// The details of why a member was declared down, as far as this node knows them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// The member that declared it down.
+    /// The member that issued the verdict.
     pub by: NodeId,
-    /// The first member known to have suspected it, which may be this node. `None` if only the verdict was received.
+    /// The first member known to have suspected the failed member. This can be the local node. `None` if only the
+    /// verdict was received.
     pub accused: Option<NodeId>,
-    /// If this node made the decision, the observers whose confirmations counted. Otherwise, all members known to
-    /// suspect it.
+    /// If this node made the decision, the observers whose confirmations counted. Otherwise, all members known to have
+    /// suspected the failed member.
     pub confirmed: Vec<NodeId>,
     /// When this node accepted the verdict.
     pub at: Instant,
@@ -81,7 +83,8 @@ pub(crate) struct Row<P> {
     pub(super) next_in_bucket: u32,
     pub(super) previous_in_bucket: u32,
     pub(crate) status: Status,
-    /// Whether the member knows this node's generation, so that the short name is enough.
+    /// Whether the member knows this node's generation, so that packets to it can carry this node's short name instead
+    /// of the full identity.
     pub(in crate::membership) knows_me: bool,
     pub(in crate::membership) frames: Frames,
 }

@@ -39,7 +39,7 @@ impl<P: Peer> Table<P> {
         self.state(index).profile()?.zone_hash
     }
 
-    /// Whether this node has a zone, and the member is not in it.
+    /// Whether the member is outside this node's zone. Always false if this node has no zone.
     pub(crate) fn is_in_remote_zone(&self, index: MemberIndex) -> bool {
         self.zone_hash(ME).is_some_and(|zone| self.zone_hash(index) != Some(zone))
     }

@@ -41,7 +41,8 @@ pub(in crate::membership) enum Applied {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Merges a record into the table. `first_hand` means that it came directly from the member that it describes.
+    /// Merges a record into the table. `first_hand` means that the record came directly from the member that it
+    /// describes.
     pub(in crate::membership) fn apply(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, first_hand: bool) -> Applied {
         #[cfg(feature = "identities")]
         if self.signing.is_on() {
@@ -141,17 +142,17 @@ impl<P: Peer> Membership<P> {
             self.minority.record_recovery(cx.now);
         }
         self.schedule.add_member(cx.rng, index, cx.table.live().len());
-        // Other members behind the same failed link may have recovered too, so try the next one soon.
+        // Other members behind the same failed link may have recovered too, so retry another down member soon.
         self.address_book.set_next_round(cx.now + cx.config.membership.gossip_interval);
     }
 
-    /// Withdraws a tentative verdict because the member has responded. The member does not need to refute it.
+    /// Withdraws a tentative verdict because the member has responded. The member does not need to refute the verdict.
     pub(in crate::membership) fn withdraw_verdict(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         #[cfg(feature = "identities")]
         if !self.signing.withdraw_verdict(index) {
             return;
         }
-        // If other members could not reach it either, the member itself may have been at fault.
+        // If other members could not reach the member either, the member itself may have been at fault.
         let was_confirmed = cx.table.state(index).verdict().is_some_and(|verdict| verdict.confirmed != [cx.me.id]);
         if was_confirmed {
             cx.table.state_mut(index).health_mut().refutations.record(cx.now);
@@ -162,8 +163,8 @@ impl<P: Peer> Membership<P> {
         self.changed(cx, index, &record, Some(MemberChange::Up));
     }
 
-    /// Whether a claim that a live member failed or left can be ignored, because the member disproved one within
-    /// `suspicion.patience` or one is already being verified.
+    /// Whether a claim that a live member failed or left can be ignored, because the member disproved such a claim
+    /// within the last `suspicion.patience`, or because another claim is already being verified.
     pub(super) fn is_redundant_claim(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
         let memory = cx.config.membership.suspicion.patience;
         let dismissed = cx.table.state(index).health().and_then(|health| health.dismissed);
@@ -171,8 +172,9 @@ impl<P: Peer> Membership<P> {
             || self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some())
     }
 
-    /// Starts verifying a claim that a live member failed or left, subject to a rate limit. A verdict is charged to the
-    /// member that declared it, and a leave to the member that supposedly left.
+    /// Starts verifying a claim that a live member failed or left, subject to a rate limit. A verdict counts against
+    /// the limit of the member that issued it, and a report of a departure against the limit of the member that
+    /// supposedly left.
     pub(super) fn check_claim(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -183,7 +185,7 @@ impl<P: Peer> Membership<P> {
         if !cx.config.has_safeguard(Safeguard::Asking) {
             return self.apply_claim(cx, index, claimed);
         }
-        // This node has already pinged the suspect enough times.
+        // If this node already suspects the member, it has sent enough pings and accepts the claim immediately.
         if cx.table.row(index).status == Status::Suspect {
             return self.accept_claim(cx, index, claimed);
         }
@@ -215,7 +217,8 @@ impl<P: Peer> Membership<P> {
         if let Some(change) = change {
             self.emit_event(cx, index, change);
         }
-        // The others already know about a member that failed while this node was offline.
+        // Do not gossip a failure that happened while this node was offline, because the other members already know of
+        // it.
         let was_missing = self.former.met(record.member.id, status);
         if !(was_missing && status == Status::Down) {
             self.queue_update(cx, index);
@@ -315,7 +318,8 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Handles a record about this node. A false one is refuted with a higher incarnation (SWIM §4.2).
+    /// Handles a record about this node. A record that is wrong about this node is refuted with a higher incarnation
+    /// (SWIM §4.2).
     pub(super) fn apply_to_me(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> Applied {
         if self.has_yielded() || record.claim == Claim::Alive && self.check_id_conflict(cx, record) {
             return Applied::Known;
@@ -364,7 +368,8 @@ impl<P: Peer> Membership<P> {
         self.publish(cx, answer);
     }
 
-    /// Switches to the generation after `known`, which other members have recorded for this node.
+    /// Switches to generation `known + 1`, where `known` is the generation that other members have recorded for this
+    /// node.
     pub(in crate::membership) fn take_generation_after(&mut self, cx: &mut Cx<'_, P>, known: u64) {
         cx.me.generation = known.saturating_add(1);
         self.republish(cx, |_| ());

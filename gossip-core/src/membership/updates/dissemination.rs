@@ -15,9 +15,10 @@ use crate::wire::membership::{Claim, Record};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
 /// Number of full transmissions of an ordinary update, after which it is announced with notices. Failures, departures
-/// and recoveries get more.
+/// and recoveries get more full transmissions.
 const EAGER_TRANSMISSIONS: u8 = 1;
-/// If more updates than this are queued, as after a partition, recoveries are also announced with notices.
+/// If more updates than this are queued, as after a partition, recoveries get no extra full transmissions and rely on
+/// notices like ordinary updates.
 const MAX_EAGER_RECOVERIES: usize = 8;
 
 impl<P: Peer> Membership<P> {
@@ -87,8 +88,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Writes the record to gossip for a member. If a claim against it is still being verified, the claim is written
-    /// instead.
+    /// Writes the record to gossip for a member. If a claim that the member is down or has left is still being
+    /// verified, the claim is written instead.
     pub(in crate::membership) fn write_update(
         &self,
         table: &Table<P>,

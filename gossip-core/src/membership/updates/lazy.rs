@@ -2,7 +2,7 @@
 //!
 //! Except for failures and departures, an update is sent in full once and then announced with five-byte *notices*.
 //! Members that are missing the record request it. This saves bandwidth when many members join, because most updates
-//! then reach members that already have them, and a full record is six times as long.
+//! then reach members that already have them, and a full record is six times as long as a notice.
 
 use core::time::Duration;
 
@@ -20,8 +20,8 @@ use crate::wire::List;
 use crate::wire::membership::Notice;
 use crate::wire::{Item as _, Writer, tag};
 
-/// Number of notices sent per update. This misses about one member in a thousand (Demers et al., PODC 1987 §1.4), which
-/// anti-entropy repairs.
+/// Number of notices sent per update. With this many, about one member in a thousand misses the update (Demers et al.,
+/// PODC 1987 §1.4), and receives it through anti-entropy instead.
 const NOTICES: u8 = 7;
 /// Number of notices for a member that has refuted its failure. All members heard that it was down, so the correction
 /// must reach all of them quickly.

@@ -27,8 +27,8 @@ const MISSING_PER_REQUEST: usize = 64;
 const MAX_REQUESTS: usize = 16;
 /// Number of rounds without progress after which profiles are requested from the contact.
 const SILENT_ROUNDS: u8 = 5;
-/// Number of rounds without progress after which requests slow down, because the only member with a profile may be slow
-/// or down.
+/// Number of rounds without progress after which requests slow down, because a requested profile may be available from
+/// only one member, which may be slow or down.
 const FAST_ROUNDS: u8 = 50;
 
 /// The fixed overhead of a packet with one profile: the packet header, the section's tag and length, the member's id,
@@ -49,7 +49,7 @@ pub(in crate::membership) struct Profiles {
     /// Number of rounds until the contact is asked, and whether its response is pending.
     rounds_until_contact: Option<u8>,
     awaits_contact: bool,
-    /// Number of rounds since a profile last arrived or became stale.
+    /// Number of rounds since a profile last arrived or was found to be stale.
     rounds_without_progress: u8,
 }
 
@@ -116,7 +116,7 @@ impl Profiles {
     }
 
     /// Records that a profile has arrived. If the contact was asked and has responded, it is asked again in the next
-    /// round, so its responses pace the requests.
+    /// round, so that requests are sent only as fast as the contact responds.
     fn record_arrival(&mut self, from: Option<MemberIndex>) {
         self.rounds_without_progress = 0;
         if from == self.contact && core::mem::take(&mut self.awaits_contact) {

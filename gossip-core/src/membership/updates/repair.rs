@@ -30,7 +30,7 @@ const LARGE: usize = 64;
 /// that they know, whose uplinks must still have capacity for acks.
 const MAX_SERVED: u32 = 5;
 const PERIOD: Duration = Duration::from_millis(250);
-/// The response to a page stops growing once it has this many records.
+/// No more missing records are added to the response to a table page once it has this many.
 const MAX_CORRECTIONS: usize = 128;
 
 /// Number of comparisons without a table change before exponential backoff starts, and the maximum number of doublings.
@@ -112,7 +112,7 @@ impl<P: Peer> Repair<P> {
         backoff(pause, self.without_progress.saturating_sub(COMPARISONS_BEFORE_BACKOFF), MAX_DOUBLINGS)
     }
 
-    /// Resets the backoff, because a comparison has found a difference that further ones will resolve.
+    /// Resets the backoff, because a comparison has found a difference that further comparisons will resolve.
     pub(in crate::membership) fn expect_progress(&mut self) {
         self.without_progress = 0;
     }
@@ -130,15 +130,15 @@ impl<P: Peer> Repair<P> {
 
     /// Returns the number of live members that failure detection assumes.
     ///
-    /// A joiner that has only ever known its contact uses the count from WELCOME. Otherwise it would take itself for
-    /// one of two members, and declare the contact down without waiting for other observers.
+    /// A joiner that has only ever known its contact uses the count from WELCOME. Otherwise it would assume that the
+    /// cluster has only two members, and declare the contact down without waiting for other observers.
     pub(in crate::membership) fn estimated_live(&self, table: &Table<P>) -> usize {
         let reported = if table.peak() <= 2 { self.expected } else { 0 };
         table.live().len().max(reported)
     }
 
-    /// Whether the rate limit allows sending the latest changes to a peer whose fingerprint differs, as it is probably
-    /// missing them.
+    /// Whether the rate limit allows sending the latest table changes to a peer whose fingerprint differs. Such a peer
+    /// is probably missing those changes.
     pub(in crate::membership) fn may_send_newest(&mut self, now: Instant, interval: Duration) -> bool {
         let may = now.since(self.newest_sent_at) >= self.back_off(interval);
         if may {
@@ -187,7 +187,8 @@ impl<P: Peer> Membership<P> {
         let was_catching_up = self.repair.is_catching_up();
         let Some(with) = self.repair.due(cx.now, &cx.config.membership, live) else { return };
         if was_catching_up && !self.repair.is_catching_up() {
-            // Ask now, because during a rolling restart the others soon forget which members have left.
+            // Request the former members' records now, because during a rolling restart the other members soon forget
+            // which members have left.
             self.request_former_records(cx);
         }
         let partner = || self.random_partner(cx).map(|index| cx.table.row(index).addr.clone());

@@ -2,7 +2,8 @@
 //! sign their own claims that it is down or has been removed, and each receiver pings the member before accepting such
 //! a claim.
 //!
-//! Records are compared with the table first, so that signatures are verified only if they would change it.
+//! Records are compared with the table first, so that a record's signatures are verified only if the record would
+//! change the table.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -29,7 +30,7 @@ impl<P: Peer> Membership<P> {
         signer.sign_own(cx.hashes, cx.table);
     }
 
-    /// Replaces the allow list. Members that it no longer accepts are marked as left in the local table.
+    /// Replaces the allow list. Members that the new list does not accept are marked as left in the local table.
     pub(crate) fn set_roster(&mut self, cx: &mut Cx<'_, P>, roster: Roster) {
         let Some(signer) = &mut self.signing.0 else { return };
         signer.set_roster(cx.hashes, cx.table, roster);
@@ -87,7 +88,7 @@ impl<P: Peer> Membership<P> {
         self.signing.0.as_ref()?.key.agree(public)
     }
 
-    /// Determines how far a packet's sender is authenticated, and loads the packet's signatures.
+    /// Determines how strongly a packet's sender is authenticated, and loads the packet's signatures.
     ///
     /// # Errors
     /// Fails if the allow list rejects the sender.
@@ -118,8 +119,9 @@ impl<P: Peer> Membership<P> {
         Ok(if was_removed && proof != Proof::MaybeReplayed || unproved { Proof::Shared } else { proof })
     }
 
-    /// Handles a section of a packet that any member could have forged. Requests are answered, responses count if they
-    /// prove that the request was received, and records and profiles count if their signatures are valid.
+    /// Handles a section of a packet that any member could have forged. Requests are answered, responses are accepted
+    /// if they prove that the request was received, and records and profiles are accepted if their signatures are
+    /// valid.
     pub(crate) fn handle_unauthenticated(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(_) => {
@@ -203,8 +205,8 @@ impl<P: Peer> Membership<P> {
         Applied::Known
     }
 
-    /// Handles a signed record about this node. A later generation or another address must be signed with its own key
-    /// pair.
+    /// Handles a signed record about this node. A record with a later generation or another address is accepted only if
+    /// it is signed with this node's own key pair.
     fn apply_signed_to_me(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> Applied {
         let known = cx.table.row(ME);
         let order = compare(cx.table, ME, record);

@@ -25,8 +25,8 @@ const MAX_VERIFICATIONS: u32 = 1000;
 /// Number of invalid signatures after which a member is temporarily banned. Honest members forward only what they have
 /// verified.
 const STRIKES: u8 = 3;
-/// Invalid signatures less than this far apart accumulate. It is also the duration of the first ban, which doubles with
-/// each further ban, up to a factor of 64.
+/// Invalid signatures add up towards a ban if less than this time passes between them. This is also the duration of the
+/// first ban, which doubles with each further ban, up to a factor of 64.
 const BAN_DURATION: Duration = Duration::from_secs(60);
 /// Maximum number of offenders tracked. At the limit, the oldest is evicted.
 const MAX_OFFENDERS: usize = 64;
@@ -239,8 +239,9 @@ impl Signer {
         self.admitted.get(&id).copied()
     }
 
-    /// Stores a member's certificate. At twice the table's capacity, the certificates of members that are no longer in
-    /// the table are evicted. Those members present them again if they return.
+    /// Stores a member's certificate. When the number of stored certificates reaches twice `max_members`, the
+    /// certificates of members that are no longer in the table are evicted. Those members present them again if they
+    /// return.
     fn admit(&mut self, table: &Table<impl Peer>, max_members: usize, id: NodeId, pass: Signature) {
         if self.admitted.len() / 2 >= max_members {
             self.admitted.retain(|id, _| table.find(*id).is_some());

@@ -1,8 +1,8 @@
 //! Excludes long-dead members from the cluster size that determines whether this node is in a minority.
 //!
-//! A member is *written off* once a majority has seen it down for a while, and counts again if it recovers. Otherwise
-//! the members terminated by an autoscaler would eventually outnumber the live ones. A minority writes off only the
-//! members that joined during the partition, because those were never part of the other side.
+//! A member is *written off* once a majority has seen it down for a while, and counts again if it recovers. Without
+//! write-offs, the members terminated by an autoscaler would eventually outnumber the live ones. A minority writes off
+//! only the members that joined during the partition, because those were never part of the other side.
 
 use alloc::vec::Vec;
 use core::time::Duration;

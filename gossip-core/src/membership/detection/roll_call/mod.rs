@@ -16,12 +16,13 @@ use crate::protocol::Cx;
 
 /// A roll call starts when this many members have been unresponsive for a long time.
 const MIN_SILENT: usize = 3;
-/// A roll call also starts when one in this many members has been declared down.
+/// A roll call also starts when at least 1/N of the members have been declared down, where N is this value.
 const MIN_FAILED_DIVISOR: usize = 4;
 /// Number of steps per probe interval, and number of members probed in each step.
 const STEPS_PER_INTERVAL: u32 = 8;
 const PROBES_PER_STEP: u32 = 4;
-/// A roll call ends early after this many acks, because those survivors cover the table with their own roll calls.
+/// A roll call ends early after this many acks, because the members that responded cover the table with their own roll
+/// calls.
 const ENOUGH_ANSWERS: u8 = 16;
 /// For `INTERVALS_AFTER_RECOVERY` probe intervals after an unresponsive member recovers, a member counts towards a roll
 /// call only once it has been unresponsive for this many suspicion timeouts.

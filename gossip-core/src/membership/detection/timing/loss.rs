@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-/// Statistics on first pings that were not acknowledged in time.
+/// Statistics on how often the first ping of a probe is not acknowledged in time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Loss {
     /// The smoothed loss rate, in units of 1/1024.
@@ -49,7 +49,7 @@ impl Loss {
     }
 
     /// Whether enough consecutive pings have failed to suggest that several members are down. If the loss rate is low,
-    /// one is enough.
+    /// a single failed ping is enough.
     #[cfg(feature = "broadcast")]
     pub(crate) fn suggests_failures(self) -> bool {
         u32::from(self.streak) >= if self.is_low() { 1 } else { self.significant_streak() / 2 }

@@ -31,7 +31,7 @@ pub(super) fn ack_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Durati
     with_own_delay(cx, index, cx.table.response_timeout(index)).max(cx.table.ack_delay(index, cx.now))
 }
 
-/// How long to wait for the ack of a member that others have declared down.
+/// How long to wait for an ack from a member that others have declared down.
 pub(super) fn verification_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
     with_own_delay(cx, index, cx.table.timeout_for_reported(index))
 }
@@ -75,7 +75,8 @@ pub(super) fn loop_interval<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     cx.table.paths.own_delay.turns.pace()
 }
 
-/// Returns how many periods' worth of work one event loop iteration must do, between 1 and `most`.
+/// Returns how many times `period` fits into one event loop iteration, between 1 and `most`. A slow loop multiplies its
+/// periodic work by this number to keep up.
 pub(super) fn periods_per_iteration<P: Peer>(cx: &Cx<'_, P>, period: Duration, most: u32) -> u32 {
     (1..most).find(|count| period * (count + 1) > loop_interval(cx)).unwrap_or(most)
 }
@@ -114,8 +115,8 @@ pub(super) fn measure_peer_delay<P: Peer>(cx: &mut Cx<'_, P>, index: MemberIndex
         if is_late { AckDelay::new(cx.now, rtt) } else { AckDelay::default() };
 }
 
-/// Updates the peer's delay with the round-trip time of any other ack. Returns true if the peer is still slow, in which
-/// case the sample does not reflect the path.
+/// Updates the peer's delay with the round-trip time of an ack for a check that is still open. Returns true if the peer
+/// is still slow, in which case the sample does not reflect the path.
 pub(super) fn renew_peer_delay<P: Peer>(cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) -> bool {
     cx.table.state_mut(index).existing_health_mut().is_some_and(|health| health.ack_delay.renew(cx.now, rtt))
 }

@@ -8,8 +8,9 @@ use gossip_collections::backoff;
 use crate::config::SuspicionConfig;
 use crate::time::Instant;
 
-/// Counts a member's recent *refutations*: the times that it responded after appearing to fail. Each doubles its
-/// suspicion timeout, up to a factor of four, so that members that stall or lag are not declared down repeatedly.
+/// Counts a member's recent *refutations*: the times that it responded after appearing to fail. Each refutation doubles
+/// the member's suspicion timeout, up to a factor of four, so that members that stall or lag are not declared down
+/// repeatedly.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::membership) struct Refutations {
     count: u8,
@@ -78,7 +79,7 @@ impl Refutations {
 }
 
 /// The response delay of a member that is slow to read its packets while others respond promptly. Probes wait this long
-/// for it, because otherwise every probe would escalate to helpers and observers.
+/// for the member's ack, because otherwise every probe would escalate to helpers and observers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::membership) struct AckDelay {
     round_trip: Duration,

@@ -1,4 +1,5 @@
-//! Adjusts failure detection after this process has stalled. Pending timeouts are extended by the stall, not restarted.
+//! Adjusts failure detection after this process has stalled. Pending timeouts are extended by the duration of the
+//! stall, not restarted.
 
 use gossip_collections::SmallVec;
 

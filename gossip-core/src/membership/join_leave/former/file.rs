@@ -25,8 +25,8 @@ const MAX_SAVED: usize = 256;
 const WRITTEN_OFF: u32 = 1 << 31;
 
 impl<P: Peer> Membership<P> {
-    /// Writes the other members that have not left. In a large cluster only the lowest ids are saved, which is an
-    /// unbiased sample.
+    /// Writes all members except this node and those that have left. In a large cluster only the lowest ids are saved,
+    /// which is an unbiased sample. Members that have been written off come last.
     pub(crate) fn put_known_members(&self, cx: &Cx<'_, P>, out: &mut Vec<u8>) {
         let rows = cx.table.rows().filter(|row| row.status != Status::Left).map(|row| row.member.id);
         let missing = self.former.iter().filter(|former| former.status == Some(Status::Down));

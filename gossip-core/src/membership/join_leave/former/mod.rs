@@ -1,5 +1,5 @@
-//! Tracks *former members*: those that this node knew before its restart. One that is not seen within `join_timeout` is
-//! reported as down until it returns, leaves or expires.
+//! Tracks *former members*: those that this node knew before its restart. A former member that is not seen within
+//! `join_timeout` is reported as down until it returns, leaves or expires.
 //!
 //! Former members have no rows in the member table. Their records are stale and unsigned, so they must not be gossiped
 //! or override other records. Their addresses are in the [address book](crate::membership::address_book).
@@ -30,7 +30,8 @@ impl<P: Peer> Membership<P> {
         self.former.len_without_rows() > 0
     }
 
-    /// Queries, reports or expires the former members, whichever is due. Called once per probe interval.
+    /// Requests the former members' records, reports those members as down, or forgets them, whichever is due. Called
+    /// once per probe interval.
     pub(in crate::membership) fn review_former_members(&mut self, cx: &mut Cx<'_, P>) {
         if self.former.members.is_empty() {
             return;
@@ -52,7 +53,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Requests the missing members' records from a peer. They may have left while this node was offline, and
+    /// Requests the missing members' records from a peer. Those members may have left while this node was offline, and
     /// anti-entropy covers only live members.
     pub(in crate::membership) fn request_former_records(&mut self, cx: &mut Cx<'_, P>) {
         if self.former.down == 0 || self.former.requests_left == 0 {
@@ -65,7 +66,8 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, Target::member(cx.table, peer), Intent::RecordRequest(names));
     }
 
-    /// Responds to a record request with the former members that have left. `is_requested` tests a short name.
+    /// Responds to a record request with the former members that have left. `is_requested` returns whether the request
+    /// contains a given short name.
     pub(in crate::membership) fn send_former_left(
         &mut self,
         cx: &mut Cx<'_, P>,
