@@ -32,7 +32,7 @@ pub enum Change {
     Expel {
         /// The member to expel.
         member: NodeId,
-        /// Whether to also expel the other members that joined with that invite.
+        /// Whether to also expel the other members that joined with the same invite.
         all: bool,
     },
 }
@@ -52,8 +52,8 @@ impl Admin {
         Self { realm: Realm { admin: key_pair.id(), cluster: cluster.into() }, key_pair }
     }
 
-    /// Creates the founding invite, without contacts. It contains the initial cluster key, so it cannot expire. To
-    /// adopt a running cluster, pass its current key.
+    /// Creates the invite that bootstraps a cluster. It lists no contacts, and it cannot expire because it contains the
+    /// initial cluster key. To add an admin to a running cluster, pass the cluster's current key.
     pub fn found(&self, key: &[u8; 32], random: &[u8; 32], unix_ms: u64) -> Invite {
         let first = List::sign(&self.realm, &self.key_pair, 0, unix_seconds(unix_ms), key, Body::default());
         let ticket = Ticket { first: Some(first.head), ..self.ticket(0, 0, random) };
@@ -61,8 +61,8 @@ impl Admin {
         Invite { keyring: Keyring::from_keys([Some(key)]).unwrap_or_default(), ..self.invite_with(ticket) }
     }
 
-    /// Creates an invite without contacts, which optionally expires at a Unix time in milliseconds. This does not
-    /// change the cluster.
+    /// Creates an invite that lists no contacts. If `expires_ms` is given, the invite expires at that Unix time in
+    /// milliseconds. This does not change the cluster.
     ///
     /// # Errors
     /// Returns [`AccessError::OtherAdmin`] if the view's cluster has a different admin.
@@ -145,7 +145,7 @@ fn inherited(view: &View) -> Body {
     for list in view.lists() {
         body.closed.extend(&list.body.closed);
         body.closed_below = body.closed_below.max(list.body.closed_below);
-        // Each side of a merge has seen only its own expulsions.
+        // When rival lists are merged, repeat their expulsions, because each side has seen only its own.
         body.expelled.extend(list.body.expelled.iter().filter(|_| !view.rivals.is_empty()));
     }
     body

@@ -58,8 +58,8 @@ impl Entry {
         })
     }
 
-    /// Returns how many seconds a member may be absent before its card expires, and after that its entry in the access
-    /// list.
+    /// Returns the card's lifetime in seconds. The card expires once its member has been absent for this long, and the
+    /// member's entry in the access list is dropped once the card has not been seen for this long.
     pub(super) fn lifetime(&self) -> u32 {
         if self.has_disk { 90 * DAY_SECONDS } else { 2 * DAY_SECONDS }
     }

@@ -36,7 +36,8 @@ pub enum AccessError {
     TooLong,
     /// The saved state or serialised data is corrupt.
     Damaged,
-    /// The given invite, or the one that the node uses, was not issued by an admin.
+    /// The invite was not issued by an admin. This refers to the invite passed to the call, or to the node's own
+    /// invite.
     NoAdmin,
     /// The cluster has a different admin.
     OtherAdmin,

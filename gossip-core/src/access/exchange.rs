@@ -21,7 +21,7 @@ use crate::time::{Instant, earliest};
 
 /// Minimum interval between key requests to the same address.
 const MIN_ASK_INTERVAL: Duration = Duration::from_millis(400);
-/// Maximum number of key requests within that interval, and of packets queued for the transport.
+/// Maximum number of key requests per `MIN_ASK_INTERVAL`. It also limits the packets queued for the transport.
 pub(super) const MAX_PENDING: usize = 128;
 /// Maximum number of messages per second whose signatures are verified.
 pub(super) const MAX_VERIFICATIONS: u32 = 200;
@@ -100,8 +100,8 @@ impl<P: Peer> Exchange<P> {
 }
 
 impl<P: Peer> Access<P> {
-    /// Asks a peer whether it has a different key, unless it was asked recently or a download already has enough
-    /// sources.
+    /// Asks a peer whether it has a different cluster key. Does nothing if the peer was asked recently, or if a list
+    /// download already has enough sources.
     pub(crate) fn ask(&mut self, now: Instant, to: &P, lane: Lane) {
         if self.is_running() && self.exchange.fetch.as_ref().is_some_and(Fetch::has_enough_sources) {
             return;
@@ -121,8 +121,8 @@ impl<P: Peer> Access<P> {
         self.exchange.ask = Some(message);
     }
 
-    /// Sends a key request to every contact that a starting node has not queried yet. Joins are staggered, so the first
-    /// contact's response alone would otherwise determine which key the node uses.
+    /// During startup, sends a key request to every contact that has not been asked yet. Join requests are staggered,
+    /// so without this step the first contact's response alone would determine which key the node uses.
     pub(crate) fn ask_at_startup<'a>(&mut self, now: Instant, contacts: impl Iterator<Item = &'a P>)
     where
         P: 'a,
@@ -196,7 +196,7 @@ impl<P: Peer> Access<P> {
         let answer = if ask.held == head.key {
             Answer::Same
         } else if let Err(refusal) = grant.list.check_member(&ask.card.entry, unix_seconds(context.unix_ms)) {
-            // A refusal stops the requester from using its key, so refuse only if this node's list may be a successor
+            // A refusal stops the requester from using its key, so send one only if this node's list may be a successor
             // of the requester's list.
             let is_successor = ask.held == KeyHash::default() || grant.list.may_retire(&ask.held);
             if is_successor { Answer::Refuse(head, refusal) } else { Answer::Same }
@@ -236,7 +236,8 @@ impl<P: Peer> Access<P> {
         let fetch = self.exchange.fetch.get_or_insert_with(|| Fetch::new(&self.realm, context.now, head.clone(), key));
         if fetch.head == head {
             fetch.add_source((context.from.clone(), context.lane));
-            // Use an additional source immediately, so that one with a slow link does not delay the download.
+            // Request a piece from the new source immediately, so that an earlier source with a slow link does not
+            // delay the download.
             if context.now < fetch.retry_at {
                 self.request_piece(context.from, context.lane);
             }
@@ -274,8 +275,8 @@ impl<P: Peer> Access<P> {
         if let Phase::Starting(until) = self.phase {
             let requests = &self.exchange.requests;
             let is_answered = !requests.is_empty() && requests.iter().all(|request| request.is_answered);
-            // A contact that has not been asked yet may have a newer list, or may provide the key that another contact
-            // has refused.
+            // Wait for the deadline if a contact is still being resolved or has refused this node. A contact that has
+            // not been asked yet may have a newer list, or may provide the key despite the refusal.
             if until <= now || is_answered && !self.is_resolving && self.refusal.is_none() {
                 self.phase = Phase::Waiting;
             }

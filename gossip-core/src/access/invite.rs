@@ -17,7 +17,7 @@ use super::{AccessError, InviteId};
 use crate::identity::NodeId;
 use crate::seal::{KeyPair, Keyring};
 
-/// A keyring entry: a key, or an empty value for `unsealed`.
+/// The field type of a keyring entry. The value is a key, or is empty for `unsealed`.
 const KEY: u8 = 1;
 const CLUSTER: u8 = 2;
 const CONTACT: u8 = 3;
@@ -75,7 +75,7 @@ pub struct Invite {
     pub contacts: Vec<String>,
     /// The cluster label.
     pub cluster: String,
-    /// The cluster's keys. Of an admin's invites, only the founding one contains a key.
+    /// The cluster's keys. If the cluster has an admin, only the founding invite contains a key.
     pub keyring: Keyring,
     /// The admin's authorisation, or `None` if the cluster has no admin.
     pub ticket: Option<Ticket>,

@@ -61,7 +61,7 @@ pub(super) struct Body {
     pub(super) retired: Vec<KeyHash>,
     /// The revoked invites, each with the number of the list that revoked it.
     pub(super) closed: Vec<(u32, InviteId)>,
-    /// All invites that were issued under a list with a lower number are revoked.
+    /// An invite is revoked if the list that was current when it was issued has a number below this one.
     pub(super) closed_below: u32,
     /// The members that remain admitted even if their invite is revoked or expires, in ascending order. Each comes with
     /// the time at which its card was last seen.
@@ -150,8 +150,8 @@ impl List {
         self.head.key == *key || self.body.retired.contains(key)
     }
 
-    /// Whether this list may have retired a key. The result can be uncertain, because a list omits the oldest retired
-    /// keys after many changes.
+    /// Whether this list may have retired `key`. A list records at most `MAX_HISTORY` retired keys, so a list with a
+    /// full history returns `true` for every key.
     pub(super) fn may_retire(&self, key: &KeyHash) -> bool {
         self.body.retired.contains(key) || self.body.retired.len() >= MAX_HISTORY
     }
@@ -172,7 +172,7 @@ impl List {
         if self.body.keeps(entry) { Ok(()) } else { self.check_invite(&entry.invite, unix_secs) }
     }
 
-    /// Whether a member may have been given this list's key.
+    /// Whether this list admitted the member at signing time, so that the member may have received the list's key.
     pub(super) fn admits(&self, entry: &Entry) -> bool {
         self.check_member(entry, self.head.date).is_ok()
     }

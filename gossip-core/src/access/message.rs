@@ -53,7 +53,7 @@ pub(super) enum Answer {
 #[derive(Clone, PartialEq)]
 pub(super) enum Message<'a> {
     Ask(Ask),
-    /// Echoes the ephemeral key of the request, so that a recorded response cannot be replayed.
+    /// The response to `Ask`. It echoes the request's ephemeral key, so that a recorded response cannot be replayed.
     Answer([u8; 32], Answer),
     Fetch(u32),
     Piece(u32, &'a [u8]),

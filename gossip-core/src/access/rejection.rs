@@ -1,8 +1,9 @@
 //! Decides what a node does after another member refuses to give it the cluster key.
 //!
-//! A refusal by a newer access list means that the node's key is retired, and that anyone still using that key may have
-//! been expelled. The node is then *rejected*: it neither uses nor shares a key until it obtains a list that is at
-//! least as new. Peers that still have its key prove nothing, because they may have been expelled too.
+//! If the refusal is based on a newer access list, the node's key has been retired, and anyone still using that key may
+//! have been expelled. The node is then *rejected*: it neither uses nor shares a key until it obtains a list that is at
+//! least as new as the refusing list. Finding peers that still use the old key does not lift the rejection, because
+//! they may have been expelled too.
 //!
 //! The admin signs the header of the refusing list, but not the refusal. Two kinds of refusal therefore do not cause a
 //! rejection:
@@ -61,8 +62,9 @@ impl<P: Peer> Access<P> {
 
     /// Handles a `Same` response.
     ///
-    /// A rejected node may since have obtained another list with a lower number. If the member that refused it does
-    /// not object to the new key, that list is a rival rather than a predecessor, and the node may use it.
+    /// Since it was rejected, this node may have obtained another list, whose number is lower than that of the refusing
+    /// list. If the member that refused this node does not object to that other list's key, the two lists are rivals,
+    /// so the rejection is lifted.
     pub(super) fn handle_same(&mut self, from: &P) {
         let key = self.key_hash();
         if self.rejection.take_if(|it| it.sender.0 == *from && it.refused_key != key).is_some() {
@@ -87,7 +89,8 @@ impl<P: Peer> Access<P> {
         }
     }
 
-    /// Returns the member that rejected this node, which is known to have had a newer list.
+    /// Returns the address and lane of the member that rejected this node. That member is known to have had a newer
+    /// list.
     pub(crate) fn rejected_by(&self) -> Option<(P, Lane)> {
         self.rejection.as_ref().map(|rejection| rejection.sender.clone())
     }

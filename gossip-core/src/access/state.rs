@@ -38,9 +38,10 @@ pub struct AccessStatus {
     pub invite: InviteId,
     /// When the invite expires, as a Unix time in milliseconds.
     pub expires_ms: Option<u64>,
-    /// Why a new member could not join with this invite now. This also applies to a restart without saved state.
+    /// The reason why this invite would be refused if a new member used it now. This node would be refused for the same
+    /// reason if it restarted without its saved state.
     pub invite_refusal: Option<Refusal>,
-    /// Why another member has refused to give this node a key that it is missing.
+    /// The reason that another member gave for refusing this node's request for the cluster key.
     pub refusal: Option<Refusal>,
     /// Whether the node was refused at startup and has not obtained a usable key from another member. It sends only key
     /// requests in this state.
@@ -50,7 +51,8 @@ pub struct AccessStatus {
     /// Whether a newer access list refused the node while it was running. The node then neither uses nor shares its key
     /// until it obtains a list that is at least as new, which usually requires a new invite.
     pub is_suspended: bool,
-    /// Whether the node's list is older than its invite, which means that a change was lost or has not arrived yet.
+    /// Whether the node's invite was issued under a newer access list than the one that the node has. This means that
+    /// an access change was lost or has not reached the node yet.
     pub is_list_outdated: bool,
 }
 
@@ -140,8 +142,8 @@ impl<P: Peer> Access<P> {
         self.list().map(|list| list.head.key).unwrap_or_default()
     }
 
-    /// Accepts a verified list if it retires this node's key. If neither list retires the other's key, records it as a
-    /// rival. Returns whether the key has changed.
+    /// Adopts a verified list if that list retires this node's key. If neither the new list nor the current one retires
+    /// the other's key, the new list is recorded as a rival. Returns whether the key has changed.
     pub(super) fn accept(&mut self, grant: Grant) -> bool {
         if self.list().is_some_and(|own| own.covers(&grant.list.head)) {
             return false;
@@ -193,7 +195,8 @@ impl<P: Peer> Access<P> {
         self.held.is_some()
     }
 
-    /// Returns a keyring with the cluster key. Without a list, it contains a random key that no other node has.
+    /// Returns a keyring with the cluster key. If this node has no access list yet, the keyring instead contains a
+    /// random key that no other node has.
     pub(crate) fn keyring(&mut self) -> Keyring {
         let key = self.held.as_ref().map_or_else(|| random_secret(&mut self.rng), |(grant, _)| grant.key.clone());
         // One key is always a valid keyring.
@@ -202,8 +205,8 @@ impl<P: Peer> Access<P> {
 
     /// Returns the key under which this node's card is published in the key-value store, the card, and its TTL.
     ///
-    /// The key depends on the invite, so an expulsion also finds the invites of earlier machines with the same member
-    /// id.
+    /// The key includes the invite's id, so machines that reuse a member id do not overwrite cards from other invites.
+    /// Expelling the member can therefore also find the invites that earlier machines used.
     pub(crate) fn card(&self) -> (Vec<u8>, Vec<u8>, Duration) {
         let entry = self.card.entry;
         let name = [ACCESS, entry.invite.id.to_string().as_bytes()].concat();

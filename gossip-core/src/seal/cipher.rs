@@ -47,7 +47,7 @@ impl Key {
         &self.secret
     }
 
-    /// Creates a pairwise key that has the same id as this keyring line.
+    /// Creates a pairwise key from `bytes`. It has the same id as `self`, the keyring key from which it was derived.
     #[cfg(feature = "identities")]
     pub(super) fn for_pair(&self, bytes: &[u8; 32]) -> Self {
         Self { id: self.id, cipher: AesGcmSiv::new(bytes.into()), secret: zeroize::Zeroizing::default() }
@@ -96,7 +96,8 @@ pub(crate) struct Binding {
 }
 
 impl Binding {
-    /// `high` is the upper half of the sequence number. If `to` is `None`, any member can decrypt the packet.
+    /// Creates the binding for one packet. `high` is the upper half of the sequence number. If `to` is `None`, any
+    /// member can decrypt the packet.
     pub(crate) fn new(label: [u8; 8], header: [u8; HEADER], high: u32, lane: Lane, to: Option<&Name>) -> Self {
         let [first, _, counter @ .., s0, s1, s2, s3] = header;
         let (mut nonce, mut data) = ([0; 12], [0; 38]);

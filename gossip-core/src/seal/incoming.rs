@@ -1,4 +1,4 @@
-//! Decrypts incoming packets, rejects replays, and determines how far each packet is authenticated.
+//! Decrypts incoming packets, rejects replays, and determines what each packet proves about its sender.
 
 use super::cipher::{Binding, HEADER, Key, Name, TAG};
 use super::keyring::{KeyId, Line};
@@ -177,8 +177,8 @@ impl<P: Peer> Seal<P> {
         Ok((packet, Proof::Unsealed))
     }
 
-    /// Decrypts a packet that identifies its sender by short name. Returns what it proves, and the offset at which the
-    /// name and the sections start.
+    /// Decrypts a packet that identifies its sender by short name. Returns the packet's `Proof`, and the offset of the
+    /// short name, which the sections follow.
     fn open_short(
         &mut self,
         seal_cx: &SealContext<'_, P>,
@@ -305,7 +305,8 @@ impl<P: Peer> Seal<P> {
             let pair = self.pairs.of(seal_cx.table, row);
             #[cfg(feature = "identities")]
             if seal_cx.membership.is_signed(row) && seal_cx.membership.takes_unsigned() == Some(false) {
-                // The sender has the pairwise key for this generation only if a `PAIR` section follows.
+                // Assume that the sender has no pairwise key for this generation. A `PAIR` section in the packet sets
+                // the flag again.
                 pair.agreed = false;
                 if !pair.proved {
                     pair.begin(epoch, number);
@@ -349,7 +350,8 @@ impl<P: Peer> Seal<P> {
         self.reported = None;
     }
 
-    /// Records the keyring line that a sender used, and also its identity unless it is a live member at this address.
+    /// Records the keyring line that a sender used. If the sender is not a live member at this address, also records
+    /// its identity, so that responses can be addressed to it.
     fn record(
         &mut self,
         seal_cx: &SealContext<'_, P>,
@@ -403,7 +405,8 @@ impl<P: Peer> Seal<P> {
         }
     }
 
-    /// Starts replay protection for a sender that the last packet added to the member table.
+    /// Starts replay protection for the sender of the last packet, if handling that packet added the sender to the
+    /// member table.
     pub(crate) fn track_new_member(&mut self, table: &Table<P>, from: &P) {
         let Some(pending_sender) = self.pending_sender.take() else { return };
         if let Some(row) = row_of(table, &pending_sender.sender) {

@@ -58,7 +58,7 @@ impl KeyPair {
         if id.parse() == Ok(pair.id) { Ok(pair) } else { Err(KeyPairError::Typing) }
     }
 
-    /// Returns the line of a key pair file for a secret key of 32 random bytes.
+    /// Formats a secret key of 32 random bytes as a line of a key pair file.
     pub fn line(secret: &[u8; 32]) -> String {
         write_secret(format!("{WORD} {} ", Self::new(secret).id), secret)
     }
@@ -107,7 +107,8 @@ impl fmt::Debug for KeyPair {
     }
 }
 
-/// Returns the bytes to sign for a protocol. The prefix separates them from the node's own statements.
+/// Returns the bytes to sign for a message of an application protocol. The prefix ensures that the signature cannot be
+/// mistaken for one over the node's own statements.
 fn protocol_message(protocol: &str, message: &[u8]) -> Vec<u8> {
     [b"gossip/1 protocol ", protocol.as_bytes(), &[0], message].concat()
 }

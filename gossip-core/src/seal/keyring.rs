@@ -141,7 +141,7 @@ impl Keyring {
         }
     }
 
-    /// Returns the keyring line for a key of 32 random bytes.
+    /// Formats a key of 32 random bytes as a line of a keyring file.
     pub fn line(key: &[u8; 32]) -> String {
         write_secret(format!("{KEY} {} ", Key::new(key).id()), key)
     }
@@ -173,13 +173,15 @@ impl Keyring {
         self.lines.first().unwrap_or(&Line::Unsealed)
     }
 
-    /// Returns the line that a peer is known to have, or the lowest line if that is unknown or not in this keyring.
+    /// Returns the line with the mark `held`, which a peer is known to have. Falls back to the last (least preferred)
+    /// line if `held` is `None` or is not in this keyring.
     pub(super) fn line_for(&self, held: Option<u8>) -> &Line {
         let lowest = || self.lines.last().unwrap_or(&Line::Unsealed);
         held.and_then(|mark| self.find(mark)).unwrap_or_else(lowest)
     }
 
-    /// Returns the line to try for an unknown node. Successive turns cycle through all lines, starting with the lowest.
+    /// Returns the line to try for an unknown node. As `turn` increases, the result cycles through all lines, starting
+    /// with the least preferred.
     pub(super) fn turn(&self, turn: usize) -> &Line {
         self.lines.iter().rev().nth(turn % self.lines.len().max(1)).unwrap_or(&Line::Unsealed)
     }
@@ -306,7 +308,7 @@ mod tests {
     #[test]
     fn a_keyring_has_four_lines_at_most() {
         let mut marks = Vec::new();
-        // Keys whose ids begin differently.
+        // These keys have different marks (the first byte of the key id).
         let mut lines = (0..).filter_map(|byte| {
             let mark = Key::new(&[byte; 32]).id().mark();
             (!marks.contains(&mark)).then(|| {

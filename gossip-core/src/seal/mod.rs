@@ -63,7 +63,8 @@ use crate::wire::ClusterKey;
 const OVERHEAD: usize = 5 + 5 + TAG + 3;
 /// How long packets addressed to this node's previous generation are still accepted.
 const OLD_GENERATION_GRACE: Duration = Duration::from_secs(60);
-/// Minimum interval between responses to undecryptable packets, and between inspections of a member's stale packets.
+/// Minimum interval between responses to undecryptable packets. It also limits how often a member's packets with stale
+/// sequence numbers are decrypted to check whether they are authentic.
 const RESPONSE_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between reports of an unknown key.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
@@ -95,7 +96,8 @@ pub(crate) struct Seal<P> {
 }
 
 impl<P: Peer> Seal<P> {
-    /// Lowers the packet size limits in `config`, so that encrypted packets stay within the original limits.
+    /// Creates the state, and lowers the packet size limits in `config` so that encrypted packets stay within the
+    /// original limits.
     pub(crate) fn new(keyring: Keyring, config: &mut Config, budget: &Budget, key: &ClusterKey, me: Identity) -> Self {
         let original = config.clone();
         config.transport.datagram_mtu -= OVERHEAD;
@@ -161,7 +163,8 @@ impl<P: Peer> Seal<P> {
             .is_some_and(|pair| pair.peer == table.row(index).short() && pair.line.is_some())
     }
 
-    /// Updates the state if this node's generation has changed.
+    /// Switches to the identity `me` if this node's generation has changed. Packets addressed to the previous
+    /// generation are still accepted for a grace period.
     fn update_generation(&mut self, now: Instant, key: &ClusterKey, me: Identity) {
         let own = &mut self.own;
         if own.current.identity != me {
@@ -244,13 +247,13 @@ fn row_of<P: Peer>(table: &Table<P>, name: &Name) -> Option<MemberIndex> {
 #[derive(Debug)]
 struct UnknownPeer<P> {
     addr: P,
-    /// Its current generation, or `None` if its packet did not include that.
+    /// The sender's identity and short name, or `None` if its packet did not include the full identity.
     name: Option<Name>,
-    /// The mark of the keyring line that it used.
+    /// The mark of the keyring line that the sender used.
     line: u8,
-    /// Whether its last packet was addressed to this node, and no request has been sent to it since.
+    /// Whether the sender's last packet was addressed to this node, and no request has been sent to the sender since.
     fresh: bool,
-    /// When that packet arrived.
+    /// When the sender's last packet arrived.
     heard: Instant,
 }
 

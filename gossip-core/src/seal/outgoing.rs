@@ -39,12 +39,13 @@ pub(crate) struct SealPlan {
     number: u64,
     /// The mark of the preferred keyring line, if the packet uses another one. It is sent in a `KEY` section.
     key: Option<u8>,
-    /// The highest sequence number received from the receiver. It is sent in a `SEEN` section.
+    /// The highest sequence number that this node has received from the packet's destination. It is sent in a `SEEN`
+    /// section.
     seen: Option<u64>,
     asks_who: bool,
     /// Whether the receiver is a live member.
     is_member: bool,
-    /// The receiver, if the packet is encrypted with the pairwise key shared with it.
+    /// The receiver's row in the member table if the packet uses a pairwise key, and otherwise `None`.
     #[cfg(feature = "identities")]
     pair: Option<MemberIndex>,
     /// Whether to add a `PAIR` section, which asks the receiver to use the pairwise key.
@@ -142,8 +143,9 @@ impl<P: Peer> Seal<P> {
                 agrees: has_key && !is_pairwise,
             };
         }
-        // A probe must reach whichever node is at the address now. Every other probe is addressed to the node last seen
-        // there, because only an addressed packet proves that it is not a replay.
+        // A probe must reach whichever node is at the address now, which requires an unaddressed packet. But only an
+        // addressed packet proves that it is not a replay, so probes alternate: every second one is addressed to the
+        // node last seen there.
         let known = self.unknown_peers.find(seal_cx.peer).and_then(|peer| {
             let is_meant = match class {
                 SealClass::ResponseOrVerifiable
@@ -164,7 +166,8 @@ impl<P: Peer> Seal<P> {
             }
         };
         let number = self.pairs.next(seal_cx.table, to.as_ref());
-        // A joining node with the identity of a member is a clone of it, whose sequence numbers have already been used.
+        // If a joining node has the same identity as an existing member, it is a clone whose sequence numbers have
+        // already been used. Tell it the highest number received, so that it can skip ahead.
         let original = to.filter(|_| class == SealClass::JoinResponse).and_then(|to| row_of(seal_cx.table, &to));
         SealPlan {
             line,

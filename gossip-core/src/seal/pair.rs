@@ -80,7 +80,8 @@ pub(super) enum Rejected {
     Stale,
 }
 
-/// The sequence numbers exchanged with one member, and the keyring line that it has. This takes at most 72 bytes.
+/// The sequence numbers exchanged with one member, and the keyring line that the member has. The struct occupies at
+/// most 72 bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pair {
     /// The short name of the member's generation that this state belongs to.
@@ -90,7 +91,7 @@ pub(super) struct Pair {
     /// The last sequence number sent.
     sent: u64,
     received: ReplayWindow,
-    /// When a packet with a stale sequence number was last decrypted anyway.
+    /// When a packet with a stale sequence number was last decrypted to check whether it was authentic.
     checked: Option<Instant>,
     /// The mark of the most preferred keyring line that the member is known to have.
     pub(super) line: Option<u8>,
@@ -153,7 +154,7 @@ impl Pair {
         self.received.datagram.max(self.received.frame)
     }
 
-    /// Decides whether to inspect a stale packet, which happens at most once per `pause`.
+    /// Decides whether to decrypt a stale packet to check its authenticity. Returns `true` at most once per `pause`.
     pub(super) fn is_due(&mut self, now: Instant, pause: Duration) -> bool {
         let due = self.checked.is_none_or(|at| now.since(at) >= pause);
         if due {
@@ -202,13 +203,14 @@ impl Pair {
         Ok(())
     }
 
-    /// Initialises the window from a packet that was handled before its sender had any state. Earlier packets may have
-    /// been handled too, so they count as received.
+    /// Initialises the replay window from a packet that was handled before this node kept any state for its sender.
+    /// Earlier packets may have been handled too, so all lower sequence numbers count as received.
     pub(super) fn begin(&mut self, epoch: u32, number: u64) {
         (self.epoch, self.received) = (epoch, ReplayWindow { datagram: number, window: [u64::MAX; 2], frame: number });
     }
 
-    /// Returns the generation and full sequence number that a possibly stale packet has in the current window.
+    /// Returns the epoch of the current replay window, and the full sequence number that `low` expands to in that
+    /// window. The number may be stale.
     pub(super) fn expand(&self, low: u32) -> (u32, u64) {
         (self.epoch, self.received.expand(low))
     }

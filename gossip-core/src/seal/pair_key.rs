@@ -35,8 +35,9 @@ impl fmt::Debug for PairKey {
 }
 
 impl PairKeys {
-    /// Derives the key for a member and a keyring line, unless it is cached. The key is HKDF-SHA-256 of their X25519
-    /// secret, salted with the line's key. Returns `false` if either member has no key pair.
+    /// Derives the pairwise key for a member and a keyring line, unless it is cached. The key is HKDF-SHA-256 of the
+    /// X25519 secret shared with the member, salted with the line's key. Returns `false` if this node or the member has
+    /// no key pair.
     pub(super) fn agree<P: Peer>(&mut self, seal_cx: &SealContext<'_, P>, row: MemberIndex, line: &Key) -> bool {
         let Some(with) = seal_cx.membership.public_key(row).copied() else { return false };
         if self.0.len() <= row.number() {

@@ -57,7 +57,7 @@ impl Roster {
         (open || self.allowed.contains(&id)) && !self.denied.contains(&id)
     }
 
-    /// Whether any certificate could admit this member.
+    /// Whether a certificate could admit this member: the file has an `admit` line and does not deny the member.
     pub(crate) fn takes_passes(&self, id: NodeId) -> bool {
         !self.admitting.is_empty() && !self.denied.contains(&id)
     }

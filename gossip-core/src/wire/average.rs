@@ -22,8 +22,8 @@ pub struct Average<'a> {
     pub period: u64,
     /// Name of the aggregate.
     pub name: &'a str,
-    /// In a request, the number of transfers that the sender has applied from the receiver. In a response, the number
-    /// of transfers included in the cumulative amount.
+    /// In a request, how many of the receiver's transfers the sender has applied. In a response, how many transfers the
+    /// cumulative amount includes.
     pub version: u32,
     /// The highest and lowest values seen so far.
     pub extremes: Extremes,

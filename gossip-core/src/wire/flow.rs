@@ -12,9 +12,9 @@ pub const MAX_WANTED_BYTES: usize = 128;
 pub struct Question {
     /// A token that the report echoes.
     pub token: u64,
-    /// The receiver should get the messages after this sequence number, but has not confirmed them yet.
+    /// The receiver has yet to confirm the messages after this sequence number, which it is expected to receive.
     pub confirmed: u64,
-    /// The sender still retains the messages after this sequence number for the receiver.
+    /// The publisher still retains the messages after this sequence number, in case the receiver needs them.
     pub released: u64,
     /// The highest sequence number for which the sender awaits confirmation.
     pub mark: u64,
@@ -26,7 +26,7 @@ pub struct Question {
 pub struct Report<'a> {
     /// The token from the query.
     pub token: u64,
-    /// The sender no longer needs any of the retained messages up to this sequence number.
+    /// The reporting member no longer needs the publisher to retain messages up to this sequence number.
     pub received: u64,
     /// The backlog of the sender's slowest reader, in messages from all origins.
     pub unread: u64,

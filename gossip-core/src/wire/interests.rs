@@ -36,7 +36,7 @@ impl Item<'_> for TopicHash {
 /// [`MAX_INTERESTS`] [`TopicHash`]es follow in ascending order.
 #[derive(Clone, Copy, Debug)]
 pub struct Interests<'a> {
-    /// Whether the subscriptions apply to the response to this packet instead of the link.
+    /// If true, the topics filter only the response to this packet. Otherwise they apply to the link.
     pub of_answer: bool,
     /// The topics, or `None` for all.
     pub topics: Option<List<'a, TopicHash>>,

@@ -191,7 +191,7 @@ impl<'a> Item<'a> for Entry<'a> {
 /// The sender's state for a set of keys. Encoding: `wants_answer` (1 byte), then the entries.
 #[derive(Clone, Copy, Debug)]
 pub struct States<'a> {
-    /// Whether the receiver should respond with those writes that it knows to be superseded or deleted.
+    /// Whether the receiver should respond with the listed writes that it knows to be superseded or deleted.
     pub wants_answer: bool,
     /// The entries.
     pub entries: List<'a, Entry<'a>>,
@@ -282,7 +282,7 @@ pub struct ContextPage<'a> {
     pub fingerprints: (u64, u64),
     /// The exclusive lower bound of the range, or `None` if it starts with the first writer.
     pub after: Option<Identity>,
-    /// Whether the range ends at the last listed writer. Otherwise it has no upper bound.
+    /// If true, the range ends at the last listed writer. Otherwise it has no upper bound.
     pub cut: bool,
     /// Whether this page is a reply, sent because the receiver's page listed writes that the sender is missing. The
     /// receiver does not send another page in return.

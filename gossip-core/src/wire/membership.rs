@@ -171,7 +171,8 @@ impl<P: Peer> Item<'_> for Join<P> {
 pub struct Welcome {
     /// Number of live members that the contact knows, including itself and the joiner.
     pub live: u64,
-    /// The joiner's generation in the contact's table. A value above the joiner's own comes from an earlier run.
+    /// The joiner's generation in the contact's member table. If it is higher than the joiner's current generation, it
+    /// was left by an earlier process with the same id.
     pub generation: u64,
 }
 

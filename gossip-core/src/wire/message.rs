@@ -85,8 +85,8 @@ pub enum Body<'a> {
     /// The message has no content (flag 16), because it has expired, been replaced or been cancelled, or because it
     /// cancels another message.
     Withdrawn {
-        /// How many sequence numbers back the cancelled message is, or 0 for none (varint, below this message's
-        /// sequence number).
+        /// This message's sequence number minus that of the message that it cancels, or 0 if it cancels none. It is
+        /// encoded as a varint, and is less than this message's sequence number.
         back: u64,
     },
     /// The content is omitted (flags 16 and 8), because the receiver does not appear to subscribe to the topic. The
@@ -125,7 +125,7 @@ pub struct Content<'a> {
 /// [`ShortId`]s.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Order<'a> {
-    /// How many sequence numbers back the origin's previous ordered message is, or 0 if there is none.
+    /// This message's sequence number minus that of the origin's previous ordered message, or 0 if there is none.
     pub previous: u64,
     /// Short ids of other messages, 4 bytes each, at most [`MAX_AFTER`].
     pub after: &'a [u8],

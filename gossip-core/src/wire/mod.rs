@@ -134,7 +134,7 @@ pub mod tag {
     pub const MESSAGE_PULL: u8 = 18;
     /// Measures, requests, accepts or closes an overlay link: [`LinkSection`](super::overlay::LinkSection).
     pub const LINK: u8 = 19;
-    /// Advertises the sender's route to the tree root to a neighbour: [`Advert`](super::overlay::Advert).
+    /// Tells a neighbour about the sender's route to the tree root: [`Advert`](super::overlay::Advert).
     pub const TREE_ADVERT: u8 = 20;
     /// Messages pushed along a link: a list of [`Pushed`](super::broadcast::Pushed).
     pub const PUSH: u8 = 21;
@@ -148,16 +148,18 @@ pub mod tag {
     pub const GRAFT: u8 = 25;
     /// Like `IHAVE`, but requires a response: `PUSH_ACK` or `GRAFT`.
     pub const ASK: u8 = 26;
-    /// Like `GRAFT`, but for messages whose origin's short name the sender cannot resolve. The response is `MESSAGES`.
+    /// Like `GRAFT`, but used when the sender cannot resolve the short name of a message's origin. The response is
+    /// `MESSAGES`.
     pub const GRAFT_NAMED: u8 = 27;
     /// A 4-byte fingerprint of the sender's cached messages: the XOR of their short ids. It is piggybacked on probes.
     pub const MESSAGE_FINGERPRINT: u8 = 28;
     /// Like `MESSAGE_DIGEST`, but also requests the receiver's digest.
     pub const MESSAGE_COMPARE: u8 = 29;
     /// The messages that the sender received in the last four seconds: a possibly empty list of
-    /// [`ShortId`](super::broadcast::ShortId). The response is `MESSAGES` with any others from that period.
+    /// [`ShortId`](super::broadcast::ShortId). The receiver responds with `MESSAGES`, which contains its messages from
+    /// that period that are not listed.
     pub const MESSAGE_RECENT: u8 = 30;
-    /// A query whether a member has certain messages, or its response: [`super::broadcast::Receipt`].
+    /// Asks whether a member has certain messages, or responds to such a query: [`super::broadcast::Receipt`].
     pub const MESSAGE_RECEIPT: u8 = 31;
     /// New entries of the key-value store: [`super::kv::Entry`]s.
     pub const KV_ENTRIES: u8 = 32;
@@ -204,7 +206,7 @@ pub mod tag {
     pub const BODY_GET: u8 = 42;
     /// A part of a body: [`super::bulk::Part`].
     pub const BODY_PART: u8 = 43;
-    /// Confirms bodies to a neighbour, or requests confirmation: a kind (1 byte), then short ids.
+    /// Confirms the receipt of bodies to a neighbour, or requests such a confirmation: a kind (1 byte), then short ids.
     pub const BODY_STATUS: u8 = 44;
     /// Requests ranges of parts from a neighbour, which responds with `BODY_SPAN`s over the stream lane.
     pub const BODY_ORDER: u8 = 45;
@@ -262,11 +264,11 @@ pub mod tag {
     /// The response to `FLOW_QUESTION`, which may also request missing messages.
     pub const FLOW_REPORT: u8 = 99;
     /// A digest of the sequence number ranges (heads) that the sender knows: a single hash, or one per bucket. The
-    /// response to the latter is `HEADS`.
+    /// response to per-bucket hashes is `HEADS`.
     pub const HEAD_DIGEST: u8 = 100;
     /// The first and last sequence numbers of a set of origins.
     pub const HEADS: u8 = 101;
-    /// Selects the page of its digest that the receiver returns for the following `MESSAGE_COMPARE`.
+    /// Precedes a `MESSAGE_COMPARE`, and selects which page of the receiver's digest is returned in response.
     pub const MESSAGE_CURSOR: u8 = 102;
     /// The digest page selected by `MESSAGE_CURSOR`.
     pub const MESSAGE_PAGE: u8 = 103;

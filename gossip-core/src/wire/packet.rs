@@ -225,8 +225,8 @@ fn placeholder_id(listed: &[u8]) -> NodeId {
     NodeId::from_bytes(id.to_be_bytes())
 }
 
-/// Verifies that the list has no duplicates and omits the sender. This is quadratic, but costs no more than writing the
-/// list did.
+/// Verifies that the id list has no duplicates and does not contain the sender. This takes quadratic time, but no more
+/// than the sender spent on writing the list.
 fn check_ids(ids: Ids<'_>) -> Result<(), DecodeError> {
     for at in (0..ids.listed.len()).step_by(16) {
         let (before, id) = (&ids.listed[..at], &ids.listed[at..at + 16]);

@@ -39,8 +39,8 @@ impl Cursor {
 pub struct Page<'a> {
     /// The token from the cursor.
     pub token: u8,
-    /// A lower bound on the number of digest entries from the cursor onwards. If the page has fewer, there is another
-    /// page.
+    /// A lower bound on the number of digest entries from the cursor onwards. If this page contains fewer entries than
+    /// `remaining`, another page follows.
     pub remaining: u8,
     entries: List<'a, Entry>,
 }

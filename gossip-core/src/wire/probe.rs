@@ -10,7 +10,7 @@ pub struct Ping {
     /// The fields common to pings and acks.
     pub probe: Probe,
     /// The time until the sender's next ping to this receiver, in hundredths of a second. It is 0 if none is scheduled,
-    /// or [`Ping::DEAF`] if the sender is not receiving from the receiver.
+    /// or [`Ping::DEAF`] if the sender is getting no packets from this receiver.
     pub promise: u16,
 }
 

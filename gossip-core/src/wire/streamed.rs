@@ -17,7 +17,7 @@ pub enum Status {
     Question,
     /// The receiver no longer needs to retain these bodies for the sender or the members downstream of it.
     Confirmed,
-    /// The sender has these bodies, but does not know whether all members downstream of it do.
+    /// The sender has these bodies, but does not know whether all members downstream of it have them too.
     Doubtful,
 }
 

@@ -88,7 +88,7 @@ impl<'b> Writer<'b> {
         Ok(writer)
     }
 
-    /// Sets a soft limit of `len` bytes. An item that exceeds it is still written if it is the first in the packet.
+    /// Sets a soft limit of `len` bytes on the packet's length. Only the packet's first item may exceed this limit.
     pub(crate) fn set_soft_limit(&mut self, len: usize) {
         self.soft_limit = len;
     }

@@ -12,7 +12,7 @@ use crate::identity::Identity;
 /// entries in counter order, encoded as described at [`Previous`].
 #[derive(Clone, Copy, Debug)]
 pub struct Delta<'a> {
-    /// Whether the sender has more entries, so that the receiver should request them immediately.
+    /// Whether the sender has more entries. If so, the receiver should request them immediately.
     pub more: bool,
     /// The writer.
     pub writer: Identity,

@@ -24,9 +24,10 @@ pub enum Inquiry<'a> {
     Fates {
         /// The request id (4 bytes).
         number: u32,
-        /// Whether the two stores have the same fingerprint (1 byte). If so, writes that both hold are listed as gone.
+        /// Whether the two stores have the same fingerprint (1 byte). If so, writes that both stores hold are reported
+        /// as `Gone` instead of `Held`.
         is_same: bool,
-        /// The run-length encoded fates. A stretch never spans two runs of the request.
+        /// The run-length encoded fates. A `Stretch` never spans two of the counter ranges in the request.
         stretches: List<'a, Stretch>,
     },
     /// Kind 2: requests a page of the causal context.

@@ -1,4 +1,5 @@
-//! Sections that are not decoded yet, so that the node can check the sender's trust and select a protocol by tag.
+//! Access to sections before they are decoded. The node uses the tag to check that the sender is trusted to send the
+//! section, and to select the protocol that decodes it.
 
 use super::Packet;
 use crate::identity::NodeId;
