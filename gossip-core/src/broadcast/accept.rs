@@ -40,7 +40,7 @@ pub(crate) struct LastHop<'a, P> {
     pub(crate) from: &'a P,
     /// The link to that member, if it is a neighbour.
     pub(crate) slot: Option<LinkSlot>,
-    /// Whether the message was pushed along a link, as opposed to being requested or sent directly to this node.
+    /// Whether the message was pushed along a link. False if this node pulled it, or if it was sent outside any link.
     pub(crate) pushed: bool,
 }
 

@@ -15,7 +15,7 @@ pub enum BroadcastError {
     ReservedTopic,
     /// The payload is longer than half of `broadcast.bulk_bytes`, or an ordered message does not fit into a datagram.
     TooLarge {
-        /// The limit in bytes. For an ordered message it covers topic and payload together.
+        /// The limit in bytes. For an ordered message, the limit applies to the combined length of topic and payload.
         max: usize,
     },
     /// The key is empty or longer than 64 bytes.

@@ -91,8 +91,8 @@ impl<'a> Broadcasts<'a> {
         self.flow.retry_after(config, false).is_some()
     }
 
-    /// Returns the number of messages that stalled local readers have missed. The count resets after five minutes
-    /// without a loss.
+    /// Returns the number of messages that local subscribers have missed because they had stopped reading. The count
+    /// resets after five minutes without a loss.
     pub fn missed_by_readers(&self) -> u64 {
         let (_, now, _) = self.samples;
         self.flow.readers.missed.recent(now)
@@ -215,9 +215,9 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
 
     /// Subscribes to a topic.
     ///
-    /// By default a node receives all topics. After the first call, it receives only its subscribed topics, and just
-    /// the message ids of the others. It still relays the topics that its neighbours need. Messages published before
-    /// the subscription are not fetched.
+    /// By default a node receives all topics. After the first call to this method, it receives the content of its
+    /// subscribed topics only, and just the message ids for other topics. It still relays the topics that its
+    /// neighbours need. Messages published before the subscription are not fetched.
     ///
     /// # Errors
     /// [`BroadcastError::TopicLength`], [`BroadcastError::ReservedTopic`], [`BroadcastError::TooManyTopics`].

@@ -45,7 +45,7 @@ pub struct Message {
     pub class: Class,
     /// Number of hops from the origin to this node. It is 1 for a message received directly from its origin.
     pub hops: u32,
-    /// Whether the payload is a manifest.
+    /// Whether `body` holds only a manifest, which describes a large payload that is transferred separately.
     in_parts: bool,
     /// The distance in sequence numbers to the origin's previous ordered message, or 0 if there is none. `None` for an
     /// unordered message.
@@ -171,7 +171,7 @@ impl Message {
         Some(((previous > 0).then_some(before), after.into_iter()))
     }
 
-    /// Length of topic, key, ids and payload in bytes.
+    /// Returns the combined length in bytes of the topic, the key, the ids of the dependencies and the payload.
     pub(crate) fn len(&self) -> usize {
         self.body.len()
     }
@@ -226,7 +226,8 @@ impl StoredMessage {
         }
     }
 
-    /// Like [`Self::is_for_application`], but excludes the messages of higher layers, such as queries.
+    /// Like [`Self::is_for_application`], but returns false for messages that higher layers send for their own
+    /// purposes, such as queries.
     pub(crate) fn is_for_subscribers(&self) -> bool {
         let is_of_layer = |message: &Message| message.topic().starts_with(crate::reserved::topic::PREFIX);
         self.is_for_application() && !matches!(self, Self::Content(message, _) if is_of_layer(message))

@@ -19,7 +19,7 @@
 //! - The *origin* of a message is the member that published it.
 //! - The *history* caches recent messages for repair. A message's *index* is its position there.
 //! - A *slot* identifies the link to a neighbour.
-//! - A *short id* is a 4-byte hash of a message's id, and a *short name* is one of a member's identity.
+//! - A *short id* is a 4-byte hash of a message's id. A *short name* is a 4-byte hash of a member's identity.
 //! - A message's *flight* records which neighbours have it, and whose acks are pending.
 //! - A message is *settled* once it is old enough to have reached all members.
 //! - A message is *withdrawn* once it has expired or been replaced or cancelled. Only its id remains.
@@ -145,12 +145,14 @@ pub(crate) enum Intent {
     },
     /// The digest of messages that origins published before they restarted.
     FormerDigest,
-    /// Requests the heads (first and last sequence numbers of each origin) that differ. `Heads` is the response.
+    /// Asks a member for those of its *heads* that differ from this node's. A head holds the first and last sequence
+    /// numbers of one origin. `Heads` is the response.
     HeadRequest,
     Heads(exchange::Response),
     /// The fingerprint of the history.
     Fingerprint,
-    /// The ids of duplicates that the receiver sent. In rumour mongering, this feedback makes it stop spreading them.
+    /// Tells a member which of the messages that it sent were duplicates. In rumour mongering, this feedback makes the
+    /// member stop spreading those messages.
     Feedback(SmallVec<[ShortId; 4]>),
     /// Starts an exchange of the median-counter algorithm, in which both sides then send `Rumours`.
     Call,
@@ -213,12 +215,13 @@ pub(crate) struct Broadcast<P> {
     last_ordered: Option<MessageId>,
     last_sent: LastSent,
     walk: Walk<P>,
-    /// The last time that a pull request arrived while no responses were queued.
+    /// The last time that a pull request found the queue of responses empty. Used to detect that this node cannot keep
+    /// up with pull requests.
     answers_queued_since: Instant,
     /// Limits the rate at which missed messages are requested.
     pull_rate_limit: Pacing,
-    /// The last non-neighbour that this node told that there is no link between them, and the time of that
-    /// notification.
+    /// When this node last sent `Drop` to a member that mistook it for a neighbour, and which member that was. This
+    /// avoids sending one `Drop` for every section of the same packet.
     last_rejected: Option<(Instant, MemberIndex)>,
     bulk: Bulk<P>,
     /// Received messages for the key-value store, which travel under a reserved topic.

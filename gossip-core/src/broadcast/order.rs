@@ -18,7 +18,8 @@ use crate::wire::broadcast::ShortId;
 /// Approximate memory overhead of a buffered message, in bytes.
 const OVERHEAD: usize = 192;
 
-/// Maximum number of missing messages to wait for when a predecessor's content was omitted.
+/// Maximum number of earlier missing messages that an ordered message waits for, if its predecessor arrived without
+/// content and so does not reveal its own dependencies.
 const MAX_IMPLICIT_DEPENDENCIES: usize = 16;
 
 #[derive(Debug)]
@@ -105,7 +106,8 @@ impl<P: Peer> Broadcast<P> {
     /// deliver it without its predecessors.
     pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &StoredMessage) -> bool {
         let StoredMessage::Content(message, _) = held else { return false };
-        // Reserve a quarter of the buffer for origins that do not retain their messages.
+        // Start dropping messages when the buffer is three quarters full. The last quarter is reserved for origins that
+        // do not retain their messages, since those messages may not be available again.
         if self.order.bytes + message.len() + OVERHEAD <= cx.config.broadcast.ordered_bytes / 4 * 3 {
             return false;
         }
@@ -152,7 +154,7 @@ impl<P: Peer> Broadcast<P> {
         self.order.peak = self.order.peak.max(self.order.bytes);
     }
 
-    /// Returns the messages that must be delivered first even though this one does not list them.
+    /// Returns the messages that must be delivered before `message`, even though it does not list them as dependencies.
     ///
     /// Each message refers only to its immediate predecessor, and that chain breaks at a restart or at a message
     /// without content. A message therefore never overtakes a buffered one from the same origin. If its predecessor's
@@ -176,7 +178,7 @@ impl<P: Peer> Broadcast<P> {
         id.is_some_and(|id| !self.is_awaited(id))
     }
 
-    /// Whether a known message is still to be delivered.
+    /// Whether a received message has yet to be delivered, because it is buffered or its content is being fetched.
     fn is_awaited(&self, id: MessageId) -> bool {
         self.order.waiting.contains_key(&id) || self.awaits_content(id)
     }
@@ -186,8 +188,8 @@ impl<P: Peer> Broadcast<P> {
         self.release_dependents(cx, short);
     }
 
-    /// Delivers the messages whose last unresolved dependency was this message, which has now been delivered or never
-    /// will be.
+    /// Marks the message `short` as resolved, because it has been delivered or never will be. Then delivers the
+    /// buffered messages that have no other unresolved dependency.
     pub(super) fn release_dependents(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
         if self.order.dependents.is_empty() {
             return;

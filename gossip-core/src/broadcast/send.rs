@@ -104,8 +104,9 @@ impl<P: Peer> Broadcast<P> {
         Ok(id)
     }
 
-    /// Skips each sequence number whose short id equals that of a stored large payload, because those payloads are
-    /// looked up by short id. A skipped number is sent as a withdrawn message, so that receivers see no gap.
+    /// Advances past any sequence number that would give the next message the same short id as a stored large payload,
+    /// because payloads are looked up by short id. Each skipped number is sent as a withdrawn message, so that
+    /// receivers see no gap.
     fn skip_colliding_ids(&mut self, cx: &mut Cx<'_, P>, class: Class) {
         while self.bulk.knows(ShortId::of(cx.hashes.short(*cx.me), self.next_sequence(cx))) {
             let id = self.next_id(cx);

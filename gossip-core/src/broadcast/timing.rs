@@ -14,7 +14,8 @@ const MIN_PROPAGATION_TIME: Duration = Duration::from_millis(100);
 /// Upper bound of [`propagation_time`], regardless of the RTT.
 pub(crate) const MAX_PROPAGATION_TIME: Duration = Duration::from_secs(10);
 
-/// Minimum time for which a message counts as recent. Most clusters send few enough in that time to list their ids.
+/// Minimum time for which a message counts as recent. In most clusters, so few messages are published in this time that
+/// all their ids can be listed.
 const MIN_RECENT: Duration = Duration::from_secs(4);
 
 /// Returns how long a message may take to reach all members. After that, a member without it has missed it.

@@ -9,8 +9,8 @@ use crate::time::Instant;
 
 /// Minimum RTT that can indicate lag. Shorter RTTs do not inflate timeouts enough to matter.
 pub(crate) const LATE: Duration = Duration::from_secs(1);
-/// Number of consecutive slow responses that indicates lag. It spans a full rotation of the observers, so that
-/// individual slow members are not mistaken for local lag.
+/// Number of consecutive slow responses that indicates lag. This covers a full rotation through the members that
+/// this node monitors, so that individual slow members are not mistaken for local lag.
 const LATE_ANSWERS: u8 = 6;
 /// Number of consecutive fast responses that ends the lag. Each must be `SPEEDUP` times faster than all responses
 /// during the lag.
@@ -32,7 +32,8 @@ pub(crate) struct Lag {
     /// Number of slow responses in the current streak, whose minimum RTT is `shortest`.
     late: u8,
     shortest: Duration,
-    /// The highest minimum RTT of any complete streak, or zero if there is no lag.
+    /// The estimated lag, or zero if there is none. Each streak of `LATE_ANSWERS` slow responses has a minimum RTT, and
+    /// this is the highest of those minimums.
     delay: Duration,
     /// Number of consecutive fast responses. `longest` is their maximum RTT, and `early_sent` is when the last one's
     /// ping was sent.

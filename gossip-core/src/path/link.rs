@@ -107,7 +107,7 @@ impl Link {
         self.response_timeout() * 2 + transfer + REPAIR_TIME
     }
 
-    /// The number of bytes in flight that saturates the link. Sending more would only add queueing delay.
+    /// Returns how many bytes must be in flight to saturate the link. Sending more would only add queueing delay.
     pub fn max_in_flight(&self) -> usize {
         let rate = u64::from(self.rates.outbound.bytes_per_second());
         let bytes_in = |time: Duration| rate * time.as_millis() as u64 / 1000;

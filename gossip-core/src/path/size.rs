@@ -25,7 +25,7 @@ pub(crate) struct PacketSizes<P> {
     narrow: BTreeMap<P, Instant>,
 }
 
-/// Probes one path at a time.
+/// Runs MTU probes, on one path at a time.
 #[derive(Debug)]
 pub(crate) struct Prober<P> {
     probe: Option<Probe<P>>,
@@ -38,7 +38,7 @@ struct Probe<P> {
     /// The ping number of all full-size pings. The small pings use the subsequent numbers.
     number: u32,
     sent: u32,
-    /// Number of small pings acked. `last_passed` is the latest attempt among them.
+    /// Number of small pings that were acked. `last_passed` is the attempt number of the latest acked one.
     passed: u32,
     last_passed: u32,
     due: Instant,

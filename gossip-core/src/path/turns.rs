@@ -54,8 +54,8 @@ impl Turns {
         self.late.is_some_and(|late| late.is_stall && now < late.grace_until)
     }
 
-    /// Adapts a response timeout to a slow loop. An equally slow peer takes up to two turns to respond, and the driver
-    /// may fire timers before reading packets, so the timeout expires in the turn after that.
+    /// Adapts a response timeout to a slow event loop. An equally slow peer takes up to two turns to respond. The
+    /// timeout expires one turn later, because the driver may fire timers before it reads the response.
     pub(crate) fn fit_timeout(&self, timeout: Duration, round_trip: Duration) -> Duration {
         let pace = self.pace();
         if pace.is_zero() { timeout } else { round_trip.max(pace * 2) + pace / 2 }

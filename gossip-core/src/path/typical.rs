@@ -37,7 +37,8 @@ impl Typical {
         let before = self.measured;
         self.measured.sample(rtt);
 
-        // Cap samples below the timeout, so that the estimate rises only after many consecutive slow responses.
+        // Cap the sample at a value below the timeout, so that `prompt` rises only after many consecutive slow
+        // responses.
         let most = self.prompt.smoothed().map(|usual| usual + self.prompt.timeout().saturating_sub(usual) * 2 / 5);
         self.prompt.sample(most.map_or(rtt, |most| rtt.min(most)));
 

@@ -21,8 +21,8 @@ const BACKUP_ATTEMPTS: u8 = 3;
 pub struct Route<P> {
     /// The member that relays the packets, if a relay is in use.
     pub via: Option<NodeId>,
-    /// The observed address that is used instead of the advertised one. For this node, the address that its best relay
-    /// observes.
+    /// The observed address that is used instead of the advertised one. In the local node's own route, this is the
+    /// node's address as observed by its best relay.
     pub addr: Option<P>,
     /// Whether all packets use the stream lane.
     pub is_stream_only: bool,
@@ -30,10 +30,11 @@ pub struct Route<P> {
     pub is_behind_nat: bool,
     /// The live relays that the member advertises.
     pub relays: Vec<NodeId>,
-    /// Whether the member is alive but no path to it has been found. For this node, whether it needs a relay and has
-    /// none.
+    /// Whether the member is alive but no path to it has been found. In the local node's own route, this is true if the
+    /// node needs a relay and has none.
     pub is_unreachable: bool,
-    /// Whether `via` is the only relay known to reach the member. For this node, whether it depends on a single relay.
+    /// Whether `via` is the only relay known to reach the member. In the local node's own route, this is true if the
+    /// node depends on a single relay.
     pub is_only_way: bool,
 }
 

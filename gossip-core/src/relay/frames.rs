@@ -23,7 +23,8 @@ pub(super) struct StreamProbes {
 }
 
 impl<P: Peer> Relay<P> {
-    /// Handles unacknowledged frames, and allows the next probe immediately. Returns whether frames now take a detour.
+    /// Handles a report that a member is not acknowledging frames, and allows the next connection probe immediately.
+    /// Returns whether frames to that member are now relayed or fragmented.
     pub(super) fn frame_lost(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) -> bool {
         if cx.table.live_row(row).is_none() {
             return false;

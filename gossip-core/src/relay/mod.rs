@@ -55,8 +55,8 @@ use crate::time::{Instant, earliest};
 use crate::wire::Sender;
 use crate::wire::relay::{Carried, Path};
 
-/// The default rate limit, in bytes per second, for the traffic that members and the UDP adapters' nodes relay for
-/// others.
+/// The default limit, in bytes per second, on the traffic that a node relays for other members. It applies to members
+/// and to the nodes that the UDP adapters create.
 pub const DEFAULT_RELAY_LIMIT: u64 = 16 << 20;
 /// The interval of periodic route maintenance.
 const SWEEP: Duration = Duration::from_secs(1);
@@ -102,7 +102,8 @@ pub(crate) struct Relay<P> {
     ignore_routes_until: Instant,
     sweep_at: Instant,
     timer: Option<Instant>,
-    /// For each lane, when a packet was queued, or `None` if the lane has been polled since.
+    /// For each lane, when a packet was last queued, or `None` if the driver has polled the lane since. While this is
+    /// set, the node asks to be woken so that the packet is sent.
     pub(crate) unpolled: [Option<Instant>; 2],
     pub(crate) probes: VecDeque<PathProbe<P>>,
     /// The outgoing queues: urgent datagrams, datagrams that wait for uplink capacity, and frames.

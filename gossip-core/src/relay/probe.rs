@@ -60,7 +60,8 @@ impl<P: Peer> Relay<P> {
         contact.or_else(observed).unwrap_or_else(|| cx.table.row(row).addr.clone())
     }
 
-    /// Sends datagram probes to a member's advertised and verified addresses and, with `all`, to its candidate address.
+    /// Sends datagram probes to a member's advertised address and its verified address, if any. If `all` is set, also
+    /// probes an unverified address at which the member has been observed.
     pub(crate) fn test_addresses(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, flags: u8, all: bool) {
         let (own, observed) = (cx.table.row(row).addr.clone(), advert(cx.table, row).and_then(|it| it.observed()));
         let routes = self.routes_mut(cx, row);
@@ -205,7 +206,8 @@ impl<P: Peer> Relay<P> {
         let is_first = path.echo == 0;
         let repeated = if is_first { flag::KEEP | flag::STREAM_ONLY } else { flag::STREAM_ONLY };
         let flags = path.flags & repeated | if self.limit > 0 { flag::SERVES } else { 0 };
-        // A node with a conflicting id would also have another address, but would not report being behind NAT.
+        // Switch to a different address only if the member reports being behind NAT or uses a connection. Otherwise the
+        // probe may come from another node that has the same id.
         let may_move = is_own || is_behind_nat || lane == Lane::Stream;
         let token = if is_first && !is_used && may_move { token } else { 0 };
         let path = Path { flags, token, echo: path.token, addr: from.clone() };

@@ -15,8 +15,8 @@ const MAX_QUEUED: usize = 2 << 20;
 /// The capacity that an empty queue retains, in bytes.
 const IDLE_CAPACITY: usize = 16 << 10;
 
-/// The header for a payload that is waiting for uplink capacity. The packet is encrypted only when it is sent. Urgent
-/// packets overtake it, so an earlier packet number could fall outside the receiver's replay window.
+/// The header for a payload that is waiting for uplink capacity. The packet is not encrypted until it is sent: urgent
+/// packets overtake it, so a packet number assigned earlier could fall outside the receiver's replay window.
 #[derive(Debug)]
 pub(crate) struct Envelope<P> {
     pub(crate) to: P,

@@ -18,7 +18,7 @@ const LIFETIME: Duration = Duration::from_secs(5);
 /// Minimum length of every fragment except the last.
 const MIN_FRAGMENT: usize = 256;
 
-/// Partially received packets, keyed by the member that sent the last hop.
+/// Partially received packets, keyed by the member from which the fragments arrive, which may be a relay.
 #[derive(Debug)]
 pub(super) struct Reassembler(Reassembly<MemberIndex>);
 

@@ -20,8 +20,8 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// After switching back to the direct path, relayed packets that were still in flight do not change the route for this
-/// long.
+/// For this long after a switch back to the direct path, relayed packets do not change the route, because they may have
+/// been sent before the switch.
 const HOLD: Duration = Duration::from_secs(2);
 /// The idle time after which a member's routing state is dropped, unless it is still needed.
 const IDLE: Duration = Duration::from_secs(30);
@@ -215,7 +215,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Returns another member to ask for a missing profile, because the profile may list the only route to its owner.
+    /// Chooses another member to ask for the missing profile of `row`, or returns `None` to ask `row` itself. That
+    /// member may be reachable only through the relays that are listed in the missing profile.
     pub(crate) fn profile_source(&self, cx: &mut Cx<'_, P>, row: MemberIndex) -> Option<MemberIndex> {
         let table = &*cx.table;
         let is_known = |row| {
@@ -252,8 +253,8 @@ impl<P: Peer> Relay<P> {
         if relay.is_none() && advertised_relay.is_none() && !self.routes.contains_key(&row) {
             return;
         }
-        // All packets for a member behind NAT pass through its relays, so such a relay says nothing about the return
-        // path.
+        // Do not learn a route from a relay that is used because of NAT. All packets for a member behind NAT pass
+        // through its relays, so such a relay does not show that the direct return path is broken.
         let detour = relay.filter(|relay| !ingress.is_probe && *relay != row && !self.nat.has(*relay));
         let detour = detour.filter(|_| advertised_relay.is_none() && !self.is_behind_nat(cx.table, row));
         let detour = detour.filter(|_| self.ignore_routes_until <= cx.now);

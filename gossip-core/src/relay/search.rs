@@ -22,7 +22,8 @@ const ROUNDS: [u32; 6] = [1, 1, 2, 4, 4, 8];
 const PAUSES: [u32; 4] = [1, 8, 32, 64];
 /// Number of untested relays probed in one round. Two rounds of each search do this.
 pub(super) const UNTESTED_PER_ROUND: usize = 32;
-/// The refill interval for one probe through an untested relay. The budget's burst size is two rounds.
+/// The budget for probes through untested relays gains one probe per interval of this length. It holds at most enough
+/// probes for two rounds.
 pub(super) const UNTESTED_COST: Duration = Duration::from_millis(250);
 /// Number of initial rounds that probe only the direct path when the network appears to be lossy.
 const LOSSY_ROUNDS: usize = 3;
@@ -103,7 +104,8 @@ impl<P: Peer> Relay<P> {
             cx.stats.relay_searches += 1;
             self.wake(now);
         }
-        // The responses may be getting lost on this node's side.
+        // Also check this node's own relays, because the member's responses may be getting lost on the way through
+        // them.
         self.check_relays(now);
     }
 
@@ -148,8 +150,8 @@ impl<P: Peer> Relay<P> {
         relays.dedup();
         relays.iter().for_each(|relay| self.probe_relay(cx, row, *relay, flags));
         if round == 2 {
-            // Relays reject a member that they consider down, so only the direct path can notify that member of the
-            // verdict.
+            // Stop using the relay. Relays do not forward packets to a member that they consider down, so such a member
+            // can learn that it was declared down only over the direct path.
             self.routes_mut(cx, row).route.via = None;
         }
         if has_room && !is_named && matches!(round, 1 | 2) {

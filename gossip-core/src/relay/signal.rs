@@ -14,7 +14,8 @@ const MAX_SIGNALS: usize = 256;
 pub(crate) enum Signal<P> {
     /// A member is not responding.
     Silent(MemberIndex),
-    /// The helpers of an indirect probe are not replying either, so this node may now be behind NAT.
+    /// The helpers (the members asked to probe an unresponsive member on this node's behalf) are not replying either,
+    /// so this node may now be behind NAT.
     NoHelperReplies,
     /// A member is not acknowledging frames.
     #[cfg_attr(not(feature = "direct"), allow(dead_code, reason = "direct messages alone confirm frames"))]

@@ -18,7 +18,8 @@ use crate::wire::overlay::Advert;
 
 /// Minimum interval between RTT probes on a link that appears to have become slower.
 const MEASURED_FOR: Duration = Duration::from_secs(10);
-/// Number of initial adverts on a link that also state whether this node confirms and streams payloads.
+/// Number of tree adverts on a new link that also carry this node's capabilities: whether it confirms the receipt of
+/// large payloads, and whether it can stream them.
 pub(crate) const CAPABILITY_ADVERTS: u8 = 6;
 
 /// Reason why this node wants a link.
@@ -49,7 +50,7 @@ pub(crate) struct Link<P> {
     /// The neighbour's last tree advert, received at `advert_at`.
     pub(crate) advert: Option<Advert>,
     pub(crate) advert_at: Instant,
-    /// The last advert sent to the neighbour. `None` forces a new one.
+    /// The last advert sent to the neighbour. Set this to `None` to send the next advert even if nothing has changed.
     pub(crate) last_sent: Option<Advert>,
     /// Minimum time between adverts to the neighbour.
     pub(crate) adverts: RateLimit,
@@ -59,8 +60,8 @@ pub(crate) struct Link<P> {
     pub(crate) child: bool,
     pub(crate) penalty: Penalty,
     pub(crate) outbox: Outbox,
-    /// Topics subscribed to on the far side of the link. `advertised_topics` holds the topics advertised for this side,
-    /// where `None` means that nothing was advertised and implies all topics.
+    /// The topics that members on the far side of the link subscribe to. `advertised_topics` holds the topics that this
+    /// node last advertised for its own side. If that is `None`, the neighbour assumes all topics.
     pub(crate) wanted: Interests,
     pub(crate) advertised_topics: Option<Interests>,
 }

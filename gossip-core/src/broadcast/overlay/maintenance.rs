@@ -21,11 +21,11 @@ const MEASURE_INTERVAL: Duration = Duration::from_millis(200);
 const PROBE_BATCH: usize = 4;
 /// Number of members to measure before choosing the first nearby neighbours.
 const MIN_MEASURED: usize = 8;
-/// How long a node may have no route to the root before it requests an extra link, in timeouts of its slowest link. All
-/// its current neighbours may have lost their routes too.
+/// How long a node may have no route to the root before it requests an extra link, as a multiple of its slowest link's
+/// timeout. The extra link helps if all current neighbours have lost their routes too.
 pub(crate) const NO_ROUTE_TIMEOUTS: u32 = 2;
-/// For this long after losing a link, the node asks two members for each missing link, because those members may have
-/// failed too.
+/// For this long after losing a link, the node asks two members for each missing link instead of one, because the
+/// failure may also have affected the members that it asks.
 const FAST_REPAIR_TIME: Duration = Duration::from_secs(2);
 /// How long a node that is attached to the tree searches for more links at the full rate.
 const FAST_SEEK_TIME: Duration = Duration::from_secs(20);
@@ -86,7 +86,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Unanswered membership pings are a sign that neighbours may be gone, seconds before membership reports a failure.
+    /// Checks the links if unanswered membership pings suggest that members have failed. This detects a lost neighbour
+    /// seconds before membership reports the failure.
     fn check_links_on_probe_loss(&mut self, cx: &mut Cx<'_, P>) {
         let misses = cx.table.loss.misses();
         if core::mem::replace(&mut self.overlay.misses, misses) != misses && cx.table.loss.suggests_failures() {
@@ -180,8 +181,8 @@ impl<P: Peer> Broadcast<P> {
         self.overlay.candidates.iter().find(free).map(|one| one.row)
     }
 
-    /// Returns the slowest link of a kind, excluding `kept`. New links without an advert are also excluded, because the
-    /// neighbour may be about to use them for the tree.
+    /// Returns the slowest link that this node wants for `reason`, ignoring the links in `kept`. New links without an
+    /// advert are also ignored, because the neighbour may be about to use them for the tree.
     fn longest(&self, reason: LinkReason, kept: Slots) -> Option<(LinkSlot, Duration)> {
         let is_old = |link: &Link<P>| link.local_reason == Some(reason) && link.advert.is_some();
         let chosen = self.links.iter().filter(|(slot, link)| is_old(link) && !kept.contains(*slot));

@@ -37,7 +37,7 @@ const EXTRA_ATTEMPTS: u32 = 3;
 /// Number of `Drop` messages sent to an unresponsive neighbour. If it is alive, the path must be lossy, and a child
 /// that missed the message would keep waiting for pushes from this node.
 const DROP_COPIES: usize = 3;
-/// Length at which the queue of link control messages is checked for staleness.
+/// Once this many link control messages are queued, the queue is cleared if the transport is not draining it.
 const LONG_QUEUE: usize = 16;
 
 /// A measured member that may become a neighbour.
@@ -204,7 +204,7 @@ impl<P: Peer> Broadcast<P> {
             }
             let (row, wanted) = (request.row, request.wanted);
             self.overlay.unanswered = self.overlay.unanswered.saturating_add(1);
-            // A node without neighbours asks other members instead.
+            // A node without neighbours does not retry, because it can get a link sooner by asking other members.
             let attempts = if self.links.len() == 0 { 1 } else { 3 };
             let stays = cx.table.is_member(row, request.member) && request.attempts.count < attempts;
             if stays && wanted.is_some() {
@@ -237,7 +237,7 @@ impl<P: Peer> Broadcast<P> {
         }
         let answer = match kind {
             LinkKind::Probe => Some(LinkKind::Echo),
-            // A member that was asked for a link may have accepted already.
+            // Also echo the check if this node has requested a link from the sender, whose acceptance may be in flight.
             LinkKind::Check if slot.is_some() || self.awaits(row) => Some(LinkKind::Echo),
             LinkKind::Check => Some(LinkKind::Drop),
             LinkKind::Request | LinkKind::Plea => {
@@ -262,7 +262,8 @@ impl<P: Peer> Broadcast<P> {
         self.overlay.requests.iter().any(|request| request.row == row && request.wanted.is_some())
     }
 
-    /// Handles a link request. The response is queued first, because the member ignores link traffic until it arrives.
+    /// Accepts a link request, or refuses it if this node already has `room` links. The response is queued before any
+    /// other traffic for the link, because the requester ignores such traffic until it has the response.
     fn accept(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, to: Target<P>, token: u16, room: usize) {
         let Some(row) = to.row else { return };
         if let Some(link) = self.links.find(row).and_then(|slot| self.links.get_mut(slot)) {
@@ -363,8 +364,8 @@ impl<P: Peer> Broadcast<P> {
         let slot = self.links.insert(Link { local_reason, is_wanted_by_peer: local_reason.is_none(), ..link })?;
         self.tree.dirty = true;
         self.announce_recent(cx, slot);
-        // Send the digest of former generations now, so that a returning member need not wait until it is randomly
-        // selected.
+        // Send the digest of messages that origins published before they restarted. Otherwise a returning member would
+        // get that digest only when it happens to be selected at random.
         self.announce_former_generations(cx, row);
         Some(slot)
     }

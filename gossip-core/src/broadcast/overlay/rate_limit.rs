@@ -11,7 +11,7 @@ use crate::time::{Instant, Throttle};
 /// Interval between messages under continuous change.
 const SUSTAINED: Duration = Duration::from_secs(2);
 
-/// Timer for the next message.
+/// Tracks when the next message may be sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RateLimit {
     next: Instant,

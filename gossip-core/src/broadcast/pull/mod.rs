@@ -36,7 +36,7 @@ use crate::wire::{Item as _, List, Writer, tag};
 pub(crate) const MAX_PULLED: usize = 64;
 /// Responses with up to this many messages always use datagrams. Larger ones may use the stream lane.
 const MAX_SMALL_RESPONSE_MESSAGES: usize = 16;
-/// If responses stay queued for this long, this node cannot keep up with the pull requests.
+/// If the queue of responses has not been empty for this long, the node assumes that it is overloaded by pull requests.
 const STANDING_QUEUE: Duration = Duration::from_secs(1);
 
 impl<P: Peer> Broadcast<P> {
@@ -183,8 +183,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Under overload, skips the requested messages that are already queued for another member. That member will offer
-    /// them to the others.
+    /// Under overload, removes from `requested` the messages that are already queued for another member. That member
+    /// will offer them to its neighbours once it has received them.
     fn skip_already_queued(&mut self, now: Instant, requested: &mut SmallVec<[HistoryIndex; 4]>) {
         let queue = self.intents.queue_of(Lane::Datagram, &Intent::Messages(SmallVec::new()));
         let answers =
@@ -197,8 +197,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Removes re-requested messages from the responses queued for a member, and truncates the remainder to one full
-    /// response.
+    /// Removes the messages in `requested` from the responses that are already queued for `member`, to avoid sending
+    /// them twice. Also limits the remaining queued messages to one full response.
     ///
     /// The member would obtain the truncated messages elsewhere before this node could send them.
     fn trim_queued_responses(&mut self, member: &P, requested: &[HistoryIndex]) {

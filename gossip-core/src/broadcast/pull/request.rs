@@ -13,7 +13,7 @@ use crate::wire::{Item as _, Writer, tag};
 /// Width of a range's bitmap. A range consists of one sequence number and a bit for each of the following ones.
 const RANGE_BITMAP_BITS: u64 = 64;
 
-/// A request for at most one full response.
+/// Describes a queued pull request, which asks for at most `MAX_PULLED` messages.
 pub(super) struct Request<P> {
     pub(super) to: Target<P>,
     pub(super) messages: usize,

@@ -33,12 +33,13 @@ use crate::wire::{Item as _, List, Writer, tag};
 
 /// Maximum backoff exponent for walks that find no new messages.
 const MAX_DOUBLINGS: u32 = 5;
-/// Number of walks per backoff step. A walk needs four packets, so most walks fail under heavy loss.
+/// Number of unproductive walks after which the delay between walks doubles. It is above 1 because a walk needs four
+/// packets, so under heavy loss most walks fail even though there are messages to recover.
 const WALKS_PER_DOUBLING: u32 = 4;
 /// How long until a persistent fingerprint mismatch is treated as a new one, in multiples of [`timing::settled_after`].
 const MISMATCH_LIFETIME_FACTOR: u32 = 25;
-/// The walk skips the rest of an origin after this many full requests return nothing new. A digest lists only a range,
-/// which may contain an arbitrarily large hole.
+/// After this many maximum-size pull requests have returned nothing new, the walk skips the current origin's remaining
+/// messages. A digest lists only a range of sequence numbers, and the peer may lack any number of them.
 const MAX_EMPTY_REQUESTS: u8 = 8;
 /// The token of a page that is requested outside of a walk.
 pub(in crate::broadcast) const SINGLE_PAGE: u8 = 0;
@@ -57,7 +58,7 @@ pub(in crate::broadcast) struct Walk<P> {
     lost_at: Instant,
     /// The first origin that did not fit into this node's own page.
     own_rest: Option<Identity>,
-    /// Number of pages in the last walk that revealed no missing messages.
+    /// Number of pages in the last walk that did not reveal any missing message. Each such page delays the next walk.
     idle_pages: u32,
     /// Number of maximum-size pull requests since the peer last supplied a new message.
     empty_requests: u8,
@@ -139,7 +140,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Requests the page at the walk's position. `messages` is the number of messages that will arrive ahead of it.
+    /// Requests the page at the walk's position. `messages` is the number of pulled messages that the peer will send
+    /// before that page.
     fn ask_for_page(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, messages: usize) {
         // Each datagram that arrives extends the timeout. A frame shows no progress until it is complete, so allow for
         // its transfer time in advance.
@@ -262,7 +264,8 @@ impl<P: Peer> Broadcast<P> {
         self.ask_for_page(cx, request.to, request.messages);
     }
 
-    /// Continues at the first message not covered by the request or by both pages, or ends the walk.
+    /// Advances the walk to the first message that has not been both compared and requested, or ends the walk if there
+    /// is none. `rest` is where the peer's next page starts.
     fn advance_walk(&mut self, cx: &mut Cx<'_, P>, request: Request<P>, rest: Option<Identity>) {
         let walk = &mut self.walk;
         walk.idle_pages = walk.idle_pages.saturating_add(u32::from(request.messages == 0));

@@ -93,7 +93,7 @@ pub(crate) struct Flights {
     pub(crate) ack_timers: BinaryHeap<Reverse<AckTimer>>,
     pub(crate) window: SendWindow,
     pub(crate) retransmissions: Retransmissions,
-    /// Time for which a message counts as recent, and its acknowledgements are awaited.
+    /// How long a message counts as recent. After that, the node may stop tracking it and waiting for its acks.
     pub(crate) recent_period: Duration,
     /// Peak number of tracked messages.
     peak: usize,

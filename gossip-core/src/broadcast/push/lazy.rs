@@ -19,7 +19,7 @@ use crate::wire::{List, tag};
 
 /// Minimum interval between announcement rounds while there is no loss, so that many ids share a packet.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
-/// How long [`ROUND_INTERVAL`] is suspended after a loss.
+/// For this long after a message was lost, announcement rounds need not be [`ROUND_INTERVAL`] apart.
 const LOSS_MEMORY: Duration = Duration::from_secs(5);
 /// Minimum announcement delay under load, when queueing delay exceeds network latency.
 const LOADED_DELAY: Duration = Duration::from_secs(3);
@@ -28,7 +28,8 @@ const MAX_RECENT: usize = 64;
 const MAX_RECENT_LOADED: usize = 512;
 /// Minimum propagation time assumed under load.
 const LOADED_TRANSIT_TIME: Duration = Duration::from_secs(1);
-/// Maximum number of announced but missing messages to track. `MAX_MISSING_PER_LINK` is the limit per first announcer.
+/// Maximum number of announced but missing messages to track. At most `MAX_MISSING_PER_LINK` of them may have been
+/// announced first by the same neighbour.
 pub(crate) const MAX_MISSING: usize = 1024;
 const MAX_MISSING_PER_LINK: usize = 256;
 /// Maximum number of announcers that are remembered for one message.
@@ -207,7 +208,7 @@ impl<P: Peer> Broadcast<P> {
             }
             flight.needs_announcement = false;
             if self.log.history.get(index).is_none() {
-                // The id of a message without content is not urgent.
+                // Skip messages without content, because neighbours do not need to learn of them quickly.
                 continue;
             }
             notes.extend(

@@ -61,8 +61,8 @@ impl<P: Peer> Broadcast<P> {
     /// Pushes a new message along the tree, except to the `holders`, which have it already. An urgent message may also
     /// take links outside the tree.
     pub(super) fn push(&mut self, cx: &mut Cx<'_, P>, class: Class, index: HistoryIndex, holders: Slots) {
-        // Count the message towards this node's load. If the load changes, mark the tree `dirty`, so that this node
-        // reviews its position in it.
+        // Count the message towards this node's load. If this starts a period of high load, mark the tree `dirty` so
+        // that the node reconsiders how many children it can serve.
         let no_neighbour_has_it = holders == Slots::default();
         let is_congested = self.flights.window.is_congested();
         self.tree.dirty |= self.tree.load.count(cx.now, no_neighbour_has_it, is_congested, self.links.len());
@@ -184,8 +184,9 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Counts a neighbour's request for a message, and returns whether to serve it. Requests are refused after
-    /// [`MAX_GRAFTS`], and for messages that are no longer recent. The neighbour has to pull those.
+    /// Counts a neighbour's request for a message, and returns whether to serve it. A request is refused if the
+    /// neighbour has already made [`MAX_GRAFTS`] requests for the message, or if the message is no longer recent. The
+    /// neighbour then has to recover the message through anti-entropy.
     pub(super) fn try_count_graft(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, index: HistoryIndex) -> bool {
         let Some(flight) = self.flights.get_mut(index) else { return false };
         let grafts = &mut flight.grafts[usize::from(slot)];

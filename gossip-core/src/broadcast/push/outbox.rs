@@ -46,7 +46,7 @@ pub(crate) struct Outbox {
     queued_bytes: usize,
     lists: [Vec<ShortId>; CONTROL_TAGS.len()],
     announced: Vec<ShortId>,
-    /// Whether an intent for this link is queued already.
+    /// Whether a packet is already scheduled for this outbox, as an `Intent::Outbox`.
     pub(crate) queued: bool,
 }
 
@@ -101,7 +101,7 @@ impl Outbox {
         self.messages.iter().any(|waiting| !waiting.is_empty())
     }
 
-    /// Whether short ids are queued.
+    /// Whether any control entries or announcements are queued.
     pub(crate) fn has_control_entries(&self) -> bool {
         self.lists.iter().any(|ids| !ids.is_empty()) || !self.announced.is_empty()
     }

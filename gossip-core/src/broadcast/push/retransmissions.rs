@@ -10,13 +10,13 @@ use crate::broadcast::overlay::estimate::PathEstimate;
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::time::Instant;
 
-/// Each ack adds one to the budget, up to this limit, and each retransmission costs one. In the long run, a message is
-/// therefore sent at most twice on average, regardless of how the network and the neighbours behave.
+/// Maximum size of the retransmission budget. Each ack adds one to the budget, and each retransmission costs one. In
+/// the long run, a message is therefore sent at most twice on average, however the network and the neighbours behave.
 const MAX_RETRANSMISSION_BUDGET: u16 = 256;
 /// Maximum number of retransmissions tracked for detecting spurious ones.
 const MAX_REMEMBERED: usize = 64;
 
-/// The last two attempts to deliver a message to a neighbour.
+/// The times of the last two attempts to deliver a message to a neighbour.
 #[derive(Debug)]
 struct Retransmission {
     index: HistoryIndex,

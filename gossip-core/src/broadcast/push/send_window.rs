@@ -94,7 +94,7 @@ impl SendWindow {
             self.waiting.insert(slot);
             return false;
         }
-        // A neighbour that does not answer must not block the others.
+        // One neighbour may use only half of the window, so that an unresponsive one cannot block the others.
         let room = self.in_flight < self.limit && path.in_flight < self.limit / 2;
         if !room {
             self.waiting.insert(slot);

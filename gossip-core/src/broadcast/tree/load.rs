@@ -40,7 +40,8 @@ const MAX_ROUND_WAIT: Duration = Duration::from_secs(8);
 /// Recent load of a node.
 #[derive(Debug, Default)]
 pub(crate) struct Load {
-    /// Start of the current interval. It has seen `count` messages, of which `originated` did not arrive over a link.
+    /// Start of the current interval. `count` is the number of messages in this interval, and `originated` is how many
+    /// of them did not arrive over a link.
     interval_start: Instant,
     count: u16,
     originated: u16,
@@ -61,7 +62,7 @@ pub(crate) struct Load {
 pub(crate) struct Penalty {
     /// The penalty in distance units.
     pub(crate) cost: u32,
-    /// Rank among the children in the last round.
+    /// The neighbour's rank among this node's children in the last round. A higher rank means a higher penalty.
     rank: Option<u8>,
     /// Whether the neighbour remained a child despite the penalty.
     stays: bool,
@@ -86,8 +87,8 @@ impl Load {
         is_loaded && self.prolong(now)
     }
 
-    /// Handles a saturated uplink, which counts as high load if there are children to shed. Returns whether high load
-    /// starts now.
+    /// Handles a saturated uplink, which counts as high load if this node has more tree links than it should serve
+    /// under load. Returns whether a new period of high load has started.
     pub(crate) fn on_uplink_full(&mut self, now: Instant, branches: usize) -> bool {
         branches > COPIES + 1 && self.prolong(now)
     }

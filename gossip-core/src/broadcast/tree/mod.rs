@@ -50,8 +50,8 @@ const MAX_ROUNDS_AHEAD: u16 = 1 << 14;
 const ROOT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Fixed cost added to each hop's latency, in distance units.
 const HOP_COST: u32 = 4;
-/// Cluster size from which reducing the hop count pays off. Two extra copies of a message then add at most 2 % to its
-/// traffic.
+/// Minimum cluster size at which the tree is optimised for fewer hops. At this size, two extra copies of a message,
+/// sent as a shortcut to the root, add at most 2 % to its traffic.
 pub(crate) const MANY_MEMBERS: usize = 100;
 /// Unit of distances, in microseconds.
 pub(crate) const UNIT: u128 = 64;
@@ -69,8 +69,8 @@ struct Route {
 #[derive(Debug)]
 pub(crate) struct Tree {
     route: Option<Route>,
-    /// The newest round followed, and this node's minimum distance in it (Babel's feasibility distance). A neighbour
-    /// with a smaller distance cannot be a descendant.
+    /// The newest round that this node has had a route in, and its minimum distance during that round (Babel's
+    /// feasibility distance). A neighbour with a smaller distance cannot be a descendant of this node.
     feasible: (u16, u32),
     /// The last round that this node started as the root. It started at `last_round`, and the next is due at
     /// `next_round`.
@@ -203,7 +203,8 @@ impl Tree {
         ])
     }
 
-    /// Returns the distance to the root through a neighbour, unless its path might lead through this node.
+    /// Returns the distance to the root through a neighbour. Returns `None` if the neighbour has no route to this root,
+    /// or if its route might lead back through this node.
     fn offer<P: Peer>(&self, table: &Table<P>, me: u32, root: u32, slot: LinkSlot, link: &Link<P>) -> Option<u32> {
         let advert = link.advert.filter(|advert| advert.root == root && advert.root != me && !advert.parent)?;
         let distance = advert.distance?;
@@ -329,8 +330,8 @@ impl<P: Peer> Broadcast<P> {
         if advert.child != parent || (behind && advert.parent) {
             link.last_sent = None;
         }
-        // A round that this root never started must be forged. Supersede it, but at a limited rate, because rounds
-        // could otherwise start faster than they propagate.
+        // If this node is the root and sees a round that it never started, the round must be forged. Start a newer one,
+        // but at a limited rate, because rounds could otherwise start faster than they propagate.
         let is_forged = Some(advert.root) == me && is_ahead(advert.round, self.tree.own_round);
         if is_forged || advert.hurry {
             self.request_round(cx);
@@ -427,7 +428,7 @@ impl<P: Peer> Broadcast<P> {
             let advert = Advert {
                 parent,
                 child: link.child,
-                // The request goes towards the root, or to all neighbours if no path is known.
+                // Send a request for a new round to the parent, or to all neighbours if there is no route.
                 hurry: hurry && (parent || route.distance.is_none()),
                 root: route.root,
                 round: route.round,

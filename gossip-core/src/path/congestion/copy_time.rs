@@ -28,7 +28,8 @@ pub(crate) struct CopyTime {
 }
 
 impl CopyTime {
-    /// Records that the ack for copy `position` of `copies` arrived `late` microseconds later than usual.
+    /// Records an ack that arrived `late` microseconds later than usual. The message was sent to `copies` neighbours,
+    /// and `position` is the acked copy's index in the send order.
     pub(crate) fn sample(&mut self, position: usize, copies: usize, late: i64) {
         let from_middle = 2 * position as i64 + 1 - copies as i64;
         // Clamp outliers, so that one message delayed for another reason cannot dominate the estimate.

@@ -14,11 +14,11 @@ use crate::time::Instant;
 /// Minimum target queueing delay: 10 ms, in units of 64 microseconds. RFC 6817 §2.5 allows 100 ms, but delays add up
 /// over several hops. The target is raised on paths whose RTT varies by more than this.
 const MIN_TARGET_DELAY: i32 = 10_000 / 64;
-/// Maximum target delay: 200 ms. Timestamps wrap around after four seconds.
+/// Maximum target delay: 200 ms. This is well below the four seconds after which timestamps wrap around.
 const MAX_TARGET_DELAY: i32 = 20 * MIN_TARGET_DELAY;
 /// The target delay is at least the round-trip time divided by this value.
 const TARGETS_PER_ROUND_TRIP: u32 = 10;
-/// Fixed-point scale of window sizes, in units per part.
+/// Window sizes are fixed-point numbers, in which this value represents one part.
 const SCALE: u32 = 64;
 const INITIAL_WINDOW: u32 = 4 * SCALE;
 const MIN_WINDOW: u32 = SCALE;
@@ -60,7 +60,7 @@ pub(crate) struct FetchWindow {
     /// The minimum time from requesting a part to receiving it.
     round_trip: Option<Duration>,
     delivered: DeliveryRate,
-    /// When all requests so far would have been sent if perfectly paced.
+    /// The time by which all requests made so far would have been sent, had they been spaced at the pacing interval.
     paced_until: Instant,
     /// The first one-way delay. Later delays are relative to it, which cancels the clock offset.
     reference: Option<u16>,

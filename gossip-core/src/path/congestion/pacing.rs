@@ -44,7 +44,8 @@ impl Pacing {
             return;
         }
 
-        // The bucket keeps the tokens that fit. Without a limit it was not in use, so it starts empty.
+        // Keep the available tokens, up to the new bucket size. If there was no limit before, start with an empty
+        // bucket.
         let depth = rate * if uplink.is_some() { SECOND / 8 } else { SECOND };
         let missing = self.bucket.missing().saturating_add(depth).saturating_sub(self.depth);
         self.bucket.set_missing(if self.rate == 0 { depth } else { missing });

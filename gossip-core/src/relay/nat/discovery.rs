@@ -40,8 +40,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Asks random members for this node's observed address, which their echoes report. The members that have stopped
-    /// responding cannot report it if they are behind NAT too.
+    /// Sends path probes to random members, whose echoes report the address at which they observe this node. The
+    /// members that have stopped responding cannot report that address if they are behind NAT too.
     pub(in crate::relay) fn request_observed_address(&mut self, cx: &mut Cx<'_, P>) {
         if self.nat.is_behind_nat || self.lossy_rounds(cx) > 0 || cx.now < self.budget.asked_for_address + CHECK_PAUSE {
             return;

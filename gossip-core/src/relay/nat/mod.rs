@@ -60,7 +60,7 @@ pub(super) struct Nat<P> {
     /// Whether a member has responded to datagrams during this discovery, and observed this node at its advertised
     /// address.
     is_seen_at_own_address: bool,
-    /// The address that the driver has set, if this node has replaced it with an observed one.
+    /// The address that the driver configured, while this node advertises an observed address instead.
     moved_from: Option<P>,
     publish_at: Option<Instant>,
 }
@@ -76,7 +76,8 @@ struct OwnRelay<P> {
     /// The lowest measured round-trip time.
     rtt: Duration,
     serves: bool,
-    /// Whether the relay is the contact, which many members share.
+    /// Whether the relay is the member that this node joined through. Many members share such a contact, so other
+    /// relays are preferred.
     is_contact: bool,
     /// Whether the relay is itself behind NAT, and may accept packets only from addresses that it has sent to.
     is_behind_nat: bool,
@@ -136,9 +137,9 @@ impl<P: Peer> Nat<P> {
         self.is_behind_nat
     }
 
-    /// Whether this node is unreachable at its advertised address. It is reachable if even the relays that observe
-    /// another address can reach it there. In that case only its source address is translated, as after joining through
-    /// a load balancer.
+    /// Whether this node needs relays because it is unreachable at its advertised address. It needs none if all its
+    /// relays can reach it there, even though they observe another address. In that case only its source address is
+    /// translated, as after joining through a load balancer.
     pub(super) fn needs_relays(&self) -> bool {
         let is_reached = !self.relays.is_empty() && self.relays.iter().all(|relay| relay.reaches_own_address);
         self.is_behind_nat && (!is_reached || self.moved_from.is_some() || self.is_stream_only)
@@ -185,7 +186,8 @@ impl<P: Peer> Nat<P> {
         }
     }
 
-    /// Whether to try out a new relay. Only a significantly closer one justifies publishing a new profile.
+    /// Whether to add a candidate to this node's relays. An otherwise equal candidate must be significantly closer than
+    /// a current relay, because changing relays requires publishing a new profile.
     fn wants(&self, new: &OwnRelay<P>) -> bool {
         let hoped = (false, !new.serves, self.good_reachability(), new.is_contact, new.rtt * 3 / 2 + CHECK_PAUSE / 100);
         self.relays.len() < 2 * RELAYS && self.relays.get(RELAYS - 1).is_none_or(|other| hoped < other.rank())
@@ -261,7 +263,8 @@ impl<P: Peer> Relay<P> {
                 return relay.misses > 0 || cx.now.since(relay.wanted) < GRACE.max(KEEPALIVE * 2);
             }
             move_to_front(former, (relay.member.id, relay.addr.clone()), 2 * RELAYS);
-            // The relay may have restarted or declared this node down. From behind NAT, only a join recovers from both.
+            // The relay may have restarted or declared this node down. A node behind NAT can recover from either only
+            // by joining again.
             membership.retry_join(cx, &relay.addr);
             (*discovery, *publish_at) = (Some((TRIGGER_ONLY_ROUNDS, cx.now)), Some(cx.now + PUBLISH_DELAY));
             false

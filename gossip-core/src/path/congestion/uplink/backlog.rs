@@ -50,11 +50,13 @@ pub(crate) struct Backlog {
     until: Instant,
     /// When the queue was last empty.
     busy: Instant,
-    /// When the last backlog that was large enough to probe is expected to drain.
+    /// When the queue is expected to drain, as of the last time that it held at least `MIN_SAMPLE_BYTES`.
     long_until: Instant,
-    /// RTT variation, measured only without such a backlog so that a queue cannot raise its own limit.
+    /// The RTT variation. It is measured only while the queue is short, because jitter raises the queue limit and a
+    /// long queue would otherwise raise its own limit.
     jitter: Duration,
-    /// Decaying sum of the sampled delays in microseconds. Dividing it by `carried` gives the time per byte.
+    /// Decaying sum of the sampled delays in microseconds. `carried` is the corresponding sum of bytes, so the ratio of
+    /// the two is the time per byte.
     late: u64,
     carried: u64,
     /// When the speed estimate expires.
@@ -299,7 +301,8 @@ impl Backlog {
             let (bytes, apart, spread) = (probe.total - carried, left.since(last), most.saturating_sub(least));
             self.measure(now, bytes, self.time_for(bytes).max(apart.saturating_sub(spread)).min(apart + spread));
         }
-        // On a low-latency path, acks arrive often enough to raise the estimate in time.
+        // Raise the speed estimate from the observed load only on a high-latency path. On other paths, acks arrive
+        // often enough to raise it in time.
         let is_long_path = now.since(probe.sent) > QUEUE_LIMIT / 4;
         if cfg!(feature = "broadcast") && is_long_path && most <= MIN_QUEUE_TIME + self.jitter * 2 {
             self.carried_without_queue(now, probe.total.saturating_sub(carried), left.since(last), former_estimate);
@@ -310,8 +313,8 @@ impl Backlog {
         time
     }
 
-    /// Records that the uplink sent `bytes` in `time` without building a queue, and keeps the estimate above that load.
-    /// Otherwise it would throttle a transfer in slow start on a high-latency path.
+    /// Records that the uplink sent `bytes` in `time` without building a queue, and raises the estimated speed above
+    /// that rate. A lower estimate would throttle a transfer in slow start on a high-latency path.
     ///
     /// `former` is the estimated time for [`AVERAGING_BYTES`] bytes before the current sample was applied.
     fn carried_without_queue(&mut self, now: Instant, bytes: u64, time: Duration, former: Duration) {

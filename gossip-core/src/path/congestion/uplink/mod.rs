@@ -16,7 +16,7 @@ use crate::time::{Instant, micros};
 const TOLERATED_DELAY: Duration = Duration::from_millis(100);
 /// Number of RTT samples per evaluation. Their minimum delay is attributed to queueing, and the rest to jitter.
 const SAMPLES_PER_EVALUATION: u8 = 8;
-/// Above this queueing delay, half as many samples are enough.
+/// If the queueing delay is above this value, an evaluation needs only half of `SAMPLES_PER_EVALUATION` samples.
 const LONG_DELAY: Duration = Duration::from_millis(300);
 /// Minimum interval between evaluations.
 const MIN_ADJUST_INTERVAL: Duration = Duration::from_millis(250);
@@ -107,7 +107,7 @@ pub(crate) struct Uplink {
     evaluated_at: Instant,
     /// The typical minimum delay per evaluation that is due to jitter alone.
     usual: Duration,
-    /// The mean delay in excess of the queueing delay.
+    /// The jitter: a moving average of how far the mean delay of an evaluation exceeds its minimum delay.
     pub(crate) jitter: Duration,
     /// The highest recent delay, and when it expires.
     longest: (Duration, Instant),
@@ -188,7 +188,8 @@ impl Uplink {
         }
     }
 
-    /// Adds an RTT sample from a packet that the peer acked immediately. `alone` indicates that it is the only peer.
+    /// Adds an RTT sample from a packet that the peer acked immediately. `alone` is true if this node has no other
+    /// peer.
     pub(crate) fn answered(&mut self, now: Instant, peer: usize, rtt: Duration, alone: bool) {
         let without_queue = self.backlog.was_empty(now.saturating_sub(rtt));
         self.backlog.on_ack(now, now.saturating_sub(rtt));
