@@ -33,8 +33,8 @@ pub enum KvError {
         /// The maximum number of writers.
         max: usize,
     },
-    /// This node has run out of versions: either it has used the highest possible version, or another member claims
-    /// that it has.
+    /// This node has run out of versions: either it has used the highest possible version, or another member reports
+    /// having seen that version from this node.
     Exhausted,
     /// The key does not satisfy the precondition of a conditional write.
     Changed {

@@ -270,14 +270,14 @@ impl<'a> Kv<'a> {
         self.store.dead_entries().len() - self.store.dead_entries().expired()
     }
 
-    /// Returns the approximate memory, in bytes, of the expired counters, sets and other typed keys that are retained.
-    /// They prevent an absent member from resurrecting an older value when it returns.
+    /// Returns the approximate memory, in bytes, used by expired counters, sets and other typed keys. The store retains
+    /// such keys so that an absent member cannot resurrect an older value when it returns.
     pub fn expired_bytes(&self) -> usize {
         self.store.dead_entries().expired_bytes()
     }
 
-    /// Returns the limit on [`Self::expired_bytes`], above which the oldest keys are evicted. Keys that expired in the
-    /// last ten seconds may exceed it.
+    /// Returns the limit on [`Self::expired_bytes`], above which the oldest expired keys are evicted. Keys are not
+    /// evicted for this reason within ten seconds of expiring, so the limit may be exceeded temporarily.
     pub fn max_expired_bytes(&self) -> usize {
         self.max_expired_bytes
     }

@@ -117,7 +117,7 @@ pub(crate) enum Intent {
     },
     /// Send writes that the receiver has not seen.
     Delta(DeltaIntent),
-    /// Send this member the writes that it has not acknowledged yet, and request an acknowledgement.
+    /// Send the given member the writes that it has not acknowledged yet, and request an acknowledgement.
     #[cfg(feature = "reports")]
     RequestAck(NodeId),
     /// Request a receipt, which lists the writes of the given writer that the receiver has seen.
@@ -334,7 +334,7 @@ impl<P: Peer> KvState<P> {
         _ = packet.section(tag::KV_RECEIPT, |section| receipt.write(section));
     }
 
-    /// Adds a local write to the causal context after it has been stored, and schedules its replication. The write
+    /// Adds a local write that has just been stored to the causal context, and schedules its replication. The write
     /// covers the counters from `previous_counter + 1` through `version.counter`.
     fn on_local_write(&mut self, cx: &mut Cx<'_, P>, previous_counter: u64, version: Version) {
         let writer = version.writer();
@@ -344,7 +344,8 @@ impl<P: Peer> KvState<P> {
         // A new generation restarts its counter at 0, so confirmations for the previous generation no longer apply.
         self.confirmed_through = self.confirmed_through.min(previous_counter);
 
-        // Other members may have retired this writer and removed its earlier writes from their contexts.
+        // If this writer has been retired, other members may have removed its earlier writes from their contexts, so
+        // add all of its counters again.
         let was_retired = !self.context.records.all.is_empty() && self.context.runs(writer).is_empty();
         let first = if was_retired { 1 } else { previous_counter + 1 };
         let is_added = self.context.add(cx.hashes, usize::MAX, writer, first, version.counter);

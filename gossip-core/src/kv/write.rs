@@ -50,8 +50,8 @@ pub enum Expect {
 /// Options for a write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteOptions {
-    /// The key's TTL, which applies until the key is written again. With `None`, the key never expires. Members
-    /// exchange the remaining TTL, and each counts it down on its own clock.
+    /// The key's TTL, which applies until the key is written again. With `None`, the key never expires. The remaining
+    /// TTL is replicated with the key, and each member counts it down on its own clock.
     pub expires: Option<Duration>,
     /// A precondition that is checked against this node's replica. If it does not hold, nothing is written. With
     /// `None`, the write is unconditional.
@@ -62,8 +62,8 @@ impl WriteOptions {
     /// A value for [`Self::expires`] that makes an own key ephemeral, so that it lasts only for the current run of
     /// its owner's process.
     ///
-    /// The owner deletes the key when it leaves, or else after it restarts. Other members drop the key one minute after
-    /// they declare the owner down, and fetch it again if the same process turns out to be alive.
+    /// The owner deletes the key when it leaves the cluster or, failing that, after it restarts. Other members drop the
+    /// key one minute after they declare the owner down, and fetch it again if the same process turns out to be alive.
     pub const THIS_RUN: Duration = THIS_RUN;
 }
 
@@ -580,8 +580,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
                 content.delete_expired(pen, &|other| !may_be_running(&self.cx, *other));
             }
             change(content, pen);
-            // Give the retained plain value a new version, because a member that misses this write will treat the old
-            // version as deleted once its TTL elapses.
+            // If the write keeps a plain value that has a TTL, give that value a new version. A member that misses this
+            // write will treat the old version as deleted once the TTL elapses.
             if expiring_value.is_some() && first_value(content) == expiring_value {
                 content.register().renew(pen);
             }

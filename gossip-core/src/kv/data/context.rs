@@ -31,8 +31,8 @@ pub(crate) fn max_writers_for_local_write(config: &Config) -> usize {
     config.kv.max_writers.saturating_add(config.membership.max_members)
 }
 
-/// The causal context of the store. Members exchange and compare only the *active* writers. A writer counts as retired
-/// as long as the retirement records list all of its writes that this node has seen.
+/// The set of writes that this node has seen. Members exchange and compare only the writes of *active* writers. A
+/// writer is *retired* instead of active if the retirement records list all of its writes that this node has seen.
 #[derive(Debug, Default)]
 pub(crate) struct Context {
     dots: gossip_crdt::Context<Identity>,
@@ -45,7 +45,7 @@ pub(crate) struct Context {
     fingerprint: u64,
     /// The total number of counter ranges across all writers.
     runs: usize,
-    /// The memory budget's limit on `runs`. It is enforced by the same operations that enforce the limit on writers.
+    /// The memory budget's limit on `runs`. Operations that bypass the limit on writers also bypass this limit.
     pub(in crate::kv) max_runs: Option<usize>,
     /// The number of writes seen from active writers, modulo 2^64.
     writes: u64,
@@ -90,8 +90,8 @@ impl Context {
         }
     }
 
-    /// Adds the writes that the retirement records list for `writer`. If no other writes have been seen from it,
-    /// retires the writer and returns true.
+    /// Marks as seen the writes that the retirement records list for `writer`. If this node has seen no other writes by
+    /// that writer, retires the writer and returns true.
     fn add_retired(&mut self, key: &ClusterKey, writer: Identity) -> bool {
         let retired = self.records.runs(writer);
         let runs = retired.of(&writer);

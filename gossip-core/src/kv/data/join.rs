@@ -107,8 +107,8 @@ impl<P: Peer> KvState<P> {
         outcome
     }
 
-    /// The fast path of [`Self::join_remote`], for a new plain value that needs no merge. For any other entry, it
-    /// returns false without changing anything. The caller must add the write to the causal context.
+    /// Stores a new plain value that needs no merge, as the fast path of [`Self::join_remote`]. Returns false without
+    /// changing anything for any other kind of entry. The caller must add the stored write to the causal context.
     pub(in crate::kv) fn try_join_plain(&mut self, cx: &mut Cx<'_, P>, key: Key, entry: &Entry<'_>) -> bool {
         let State::Value { stamp, value } = entry.state else { return false };
         let needs_checks = entry.own && self.own.are_signed() || value.len() > cx.config.kv.max_value;
@@ -127,8 +127,8 @@ impl<P: Peer> KvState<P> {
         true
     }
 
-    /// Merges an item from a snapshot, ignoring the memory budget. The snapshot's causal context includes the item's
-    /// writes, so if the key were omitted, other members would treat it as deleted.
+    /// Merges an item from a snapshot, ignoring the memory budget. The key must not be omitted: the snapshot's causal
+    /// context includes the item's writes, so other members would conclude that the key had been deleted.
     pub(in crate::kv) fn join(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
         self.merge(cx, key, incoming, Origin::Snapshot)
     }
@@ -197,12 +197,13 @@ impl<P: Peer> KvState<P> {
         item.join(&known_context, incoming);
         self.prune(&mut item);
 
-        // Content that survived a delete keeps its TTL, even if it arrives without a new head.
+        // If the local key was deleted but the incoming content survives that deletion, use the incoming TTL, even if
+        // the join added no new head.
         if !local.is_visible() && incoming.is_visible() && item.is_visible() {
             item.expires = incoming.expires;
         }
-        // Items with the same heads have the same TTL. If only the incoming one has expired, the local clock may have
-        // been paused.
+        // Items with the same heads were written with the same TTL. If only the incoming item has expired, this node's
+        // clock may have been paused, so expire the local item too.
         if is_expired_entry(incoming, cx.now) && item.heads() == incoming.heads() {
             item.expires = Some(item.expires.map_or(cx.now, |at| at.min(cx.now)));
         }
@@ -210,15 +211,15 @@ impl<P: Peer> KvState<P> {
         item
     }
 
-    /// Returns the causal context for joining `incoming`: those of its writes that this node already knows about.
-    /// The join treats them as superseded unless `local` still holds them.
+    /// Returns the causal context for joining `incoming`, which consists of the writes in `incoming` that this node
+    /// already knows about. The join treats those writes as superseded unless `local` still holds them.
     pub(in crate::kv) fn known_context(&self, local: &Item, incoming: &Item) -> Context<Identity> {
         let dots = incoming.dots().into_iter().filter(|dot| local.covers(dot) || self.is_resolved(dot));
         #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
         let mut known_context: Context<Identity> = dots.collect();
-        // In a counter, a writer's latest total includes its earlier totals. A total that is missing here may merely
-        // have expired on this node. It is only obsolete if a deletion has removed its *start record*, which marks
-        // where the writer began counting.
+        // In a counter, a writer's latest total includes its earlier totals. If this node does not have an incoming
+        // total, the local copy may merely have expired. The total is obsolete only if a deletion has removed its
+        // *start record*, which marks where the writer began counting.
         #[cfg(feature = "values")]
         incoming.content().each_total(&mut |total, start| {
             let Some(start) = start.filter(|_| !local.covers(total)) else { return };
@@ -233,8 +234,8 @@ impl<P: Peer> KvState<P> {
         known_context
     }
 
-    /// Marks as seen each write of `item` that `newer` covers. Any of these writes that `newer` has superseded are no
-    /// longer in doubt.
+    /// Marks as seen each write of `item` that `newer` either contains or has superseded. The superseded writes are
+    /// also removed from the writes in doubt.
     fn mark_covered(&mut self, cx: &Cx<'_, P>, item: &Item, newer: &Item) {
         let mut covered = item.dots();
         covered.retain(|dot| newer.covers(dot));
@@ -364,7 +365,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Returns the reason for rejecting an item if its dots do not fit in the causal context.
+    /// Returns a rejection if the item's writes do not fit in the causal context, or `None` if they do.
     ///
     /// Such an item must not be stored. If the key is later deleted and its tombstone is garbage-collected, only the
     /// context prevents those writes from being resurrected.

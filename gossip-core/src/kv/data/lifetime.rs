@@ -11,12 +11,12 @@ use crate::time::Instant;
 
 /// The reserved TTL of an ephemeral key, which is deleted when its owner's process stops.
 pub(in crate::kv) const THIS_RUN: Duration = Duration::from_millis(1 << 47);
-/// The reserved TTL of a deleted key. The amount by which it has counted down is the age of the deletion, so the age
-/// survives a restart and is known to new members.
+/// The reserved TTL of a deleted key. The difference between this value and the remaining TTL is the age of the
+/// deletion. Because TTLs are persisted and replicated, the age survives a restart and reaches new members.
 const DELETED: Duration = Duration::from_millis(1 << 46);
 /// A reserved TTL is still recognised after it has counted down by this much, which is about 140 years.
 const TOLERANCE: Duration = Duration::from_millis(1 << 42);
-/// The age of a deletion is only sent to other members once it reaches this threshold.
+/// The minimum age at which a deletion is sent to other members with its age. Younger deletions are sent without it.
 const MIN_AGE: Duration = Duration::from_secs(30);
 
 fn is_reserved(item: &Item, lifetime: Duration, now: Instant) -> bool {
@@ -55,7 +55,7 @@ pub(in crate::kv) fn age(item: &Item, now: Instant) -> Option<Duration> {
     item.expires.filter(|_| is_reserved(item, DELETED, now)).map(|at| (now + DELETED).since(at))
 }
 
-/// Returns the expiry time to send to other members, which omits the age of a recent deletion.
+/// Returns the expiry time to send to other members. For a recent deletion this is `None`, so its age is not sent.
 pub(in crate::kv) fn sent_expiry(item: &Item, now: Instant) -> Option<Instant> {
     item.expires.filter(|_| age(item, now).is_none_or(|age| age >= MIN_AGE))
 }

@@ -10,7 +10,8 @@ use crate::identity::Identity;
 
 /// The memory overhead of each write in a set, map or counter, in addition to its encoded size.
 const DOT_BYTES: usize = 192;
-/// The number of past writers per key that the memory estimate ignores, because members prune them at different times.
+/// The number of superseded writers in a key's history that the memory estimate ignores, because members prune that
+/// history at different times.
 const FREE_PAST_WRITERS: usize = 2;
 
 /// The space used by keys that have content. `bytes` is 0 unless memory accounting is enabled.

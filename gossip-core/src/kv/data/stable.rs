@@ -29,8 +29,8 @@ pub(in crate::kv) struct Stability {
     history: VecDeque<(u64, u64)>,
     /// The number of the latest state that each member is known to have reached.
     seen: BTreeMap<Identity, u64>,
-    /// The state that is waiting to become stable because some members have not reached it yet, as its number and its
-    /// version vector.
+    /// The sequence number and version vector of the state that will become stable next, once all members have reached
+    /// it.
     next: Option<(u64, BTreeMap<Identity, u64>)>,
     /// The version vector of the latest state that all members have reached. `reached` is the number of that state.
     stable: BTreeMap<Identity, u64>,
@@ -38,8 +38,8 @@ pub(in crate::kv) struct Stability {
     /// When `next` was captured. `reached_began` is when the latest stable state was captured.
     began: Instant,
     reached_began: Instant,
-    /// The members that had still not reached `next` after `membership.forget_after`. Members that join later are
-    /// ignored, or continuous churn would block stability forever.
+    /// The members that had still not reached `next` when `membership.forget_after` had elapsed. From then on, only
+    /// these members are awaited, because a continuous stream of new members would otherwise block stability forever.
     awaited: Option<BTreeMap<Identity, u64>>,
     checked_at: Instant,
     /// The last time at which a member was absent, meaning that it was down, had left or had only just joined.
@@ -65,15 +65,16 @@ impl Stability {
         self.reached_began > time || self.reached == self.number
     }
 
-    /// Like [`Self::have_all_synced_since`], but also waits for members that have left or that joined after `time`.
+    /// Like [`Self::have_all_synced_since`], but returns false while any member is absent (see `absence_at`), and also
+    /// requires all members to have synchronised since the last absence.
     pub(in crate::kv) fn have_all_synced_including_absent(&self, time: Instant) -> bool {
         !self.has_absence && self.have_all_synced_since(time.max(self.absence_at))
     }
 
-    /// Records the numbers of known and live members.
+    /// Records how many members are known and how many are alive, in order to detect absent members.
     ///
-    /// States can become stable without confirmation from absent members. If expired entries are waiting to be purged
-    /// when no member is absent any more, this starts a new state, which the returning members must also confirm.
+    /// A state can become stable without confirmation from absent members. If expired entries are waiting to be purged
+    /// when the last absence ends, this function starts a new state, which the returning members must also confirm.
     fn record_members(&mut self, now: Instant, known: usize, live: usize, has_expired_entries: bool) {
         let were_keys_waiting = self.has_absence && has_expired_entries;
         self.has_absence = known > live || live > self.live_members.max(1);

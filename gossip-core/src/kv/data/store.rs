@@ -57,8 +57,8 @@ pub(crate) struct Store {
     /// The keys modified since the last call to `take_changed`, possibly with duplicates. `None` if changes are not
     /// tracked.
     changed: Option<Vec<Key>>,
-    /// Appends a key to `changed`. This is a function pointer so that programs without a journal do not link the
-    /// code.
+    /// The function that appends a key to `changed`. It is called through a pointer so that programs without a journal
+    /// do not link its code.
     push_changed: fn(&mut Vec<Key>, &Key),
     /// The sum of [`memory_of`] over the keys in `index`, or `None` if memory accounting is disabled.
     content_bytes: Option<usize>,
@@ -316,9 +316,9 @@ impl Store {
         true
     }
 
-    /// Returns where to store a plain value on the fast path, which requires that the key is new or holds only an
-    /// earlier plain value from the same writer. Returns `None` if memory accounting is enabled, because only
-    /// [`Self::put`] implements it.
+    /// Returns where the fast path can store a plain value, or `None` if the fast path does not apply. The key must be
+    /// new or hold only an earlier plain value from the same writer. Memory accounting must also be disabled, because
+    /// only [`Self::put`] updates the byte counts.
     pub(crate) fn plain_place(&self, key: &Key, write: &Dot<Identity>, max_entries: usize) -> Option<PlainPlace> {
         if self.content_bytes.is_some() || key.is_record() || key.is_reserved() {
             return None;
@@ -440,7 +440,7 @@ impl Store {
         crate::time::earliest([self.dead_entries.next_check(), self.expiring.first().map(|(at, _)| *at)])
     }
 
-    /// Returns a key whose TTL has elapsed but which has not been processed yet.
+    /// Returns a key whose TTL has elapsed but which has not been removed or hidden yet.
     pub(crate) fn next_elapsed(&self, now: Instant) -> Option<Key> {
         self.expiring.first().filter(|(at, _)| *at <= now).map(|(_, key)| key.clone())
     }

@@ -28,8 +28,8 @@ const MAX_SKIPPED: usize = 512;
 
 /// The origin of a write, which determines how much of the store's memory budget it may fill.
 ///
-/// The discriminant is that limit, in sixteenths of the budget. Remote writes have the higher limit, so that a write
-/// accepted locally also fits on all members with the same budget.
+/// The discriminant is the share that such a write may fill, in sixteenths of the budget. Remote writes have the higher
+/// limit, so that a write accepted locally also fits on all members with the same budget.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::kv) enum WriteOrigin {
     Local = 14,
@@ -90,8 +90,8 @@ impl<P: Peer> KvState<P> {
         growth: Size,
         unknown_keys: usize,
     ) -> Result<(), KvError> {
-        // If this node is rejecting keys, other members' writes have filled its store. Let local writes use the whole
-        // budget so that the node can still write.
+        // If this node is rejecting other members' keys, their writes have already filled its store. Let local writes
+        // use the whole budget so that the node can still write.
         let sixteenths = if origin == WriteOrigin::Local && self.has_refused_keys() { 16 } else { origin as usize };
         // Renewing a key or removing an element may add a few bytes, so existing keys may use an extra 1/32 of the
         // budget.

@@ -6,7 +6,8 @@
 //!
 //! - A writer that missed the deletion continues counting from its old total. Every running writer must therefore
 //!   confirm.
-//! - Such a writer has continued counting and then stopped. Any member may hold its total, so all members must confirm.
+//! - A writer that missed the deletion has continued counting and then stopped. Any member may hold that writer's
+//!   total, so all members must confirm.
 //! - A member that missed the deletion moves a total into a *ledger*, which stores the totals of retired writers. All
 //!   members must therefore confirm, unless space is low and the store neither has a ledger nor is close to needing
 //!   one.
@@ -27,8 +28,8 @@ use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// The minimum headroom, in bytes, for a key not to count as close to needing a ledger. The key must also be able to
-/// grow by half of `kv.max_value`.
+/// A key counts as close to needing a ledger if it has fewer than this many bytes left to grow, or less than half of
+/// `kv.max_value`.
 const MIN_LEDGER_DISTANCE: usize = 2048;
 /// Space is considered low once the number of deleted counters exceeds `kv.max_entries` divided by this number.
 const ENTRIES_PER_DELETED_COUNTER: usize = 32;
@@ -48,7 +49,8 @@ pub(super) struct PurgeConditions {
     is_past_horizon: bool,
 }
 
-/// Whether a map has several deleted counters that together take up at least a quarter of the maximum value size.
+/// Whether `deleted`, the deleted counters of one map, has several entries that together take up at least a quarter of
+/// the maximum value size.
 pub(super) fn is_bloated<P>(cx: &Cx<'_, P>, deleted: &[DeletedCount<Identity>]) -> bool {
     let bytes: usize = deleted.iter().map(|count| count.bytes).sum();
     deleted.len() > 1 && bytes >= cx.config.kv.max_value.min(cx.budget.value) / 4

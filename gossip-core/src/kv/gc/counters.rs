@@ -1,9 +1,9 @@
 //! Reclaims the space used by deleted counters and sketches.
 //!
-//! Deleting a counter leaves a *deletion record* of each writer's total. The member that deleted it sends the key's
-//! heads (latest writes) to the [confirmers](super::confirmers), which respond with their own heads. Once both sides
-//! have merged each other's heads, no count depends on the record, and another write, the *purge*, removes it on all
-//! members. Other members occasionally take over this work.
+//! Deleting a counter leaves a *deletion record* of each writer's total. The member that deleted the counter sends the
+//! key's heads (latest writes) to the [confirmers](super::confirmers), which respond with their own heads. Once both
+//! sides have merged each other's heads, no count depends on the record. The member then makes another write, the
+//! *purge*, which removes the record on all members. Members also occasionally purge counters that others deleted.
 
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -60,8 +60,8 @@ pub(in crate::kv) struct Purger {
     /// The sequence number of the outstanding request. `checks` lists the keys in it.
     number: u32,
     checks: Vec<PendingPurge>,
-    /// The confirmers that have not responded yet, each with the number of attempts. They are identified by generation
-    /// too, because a restarted member cannot confirm on behalf of its previous run.
+    /// The confirmers that have not responded yet, each with the number of requests sent to it. A confirmer is
+    /// identified by its id and generation, because a restarted member cannot confirm on behalf of its previous run.
     unanswered: Vec<(Identity, u8)>,
     /// The number of other members, excluding those that had left, when the request was created.
     members: usize,
@@ -85,8 +85,8 @@ impl Purger {
         now >= self.due && !(self.keys.is_empty() && self.checks.is_empty())
     }
 
-    /// Returns a deadline only while a request is outstanding. Scans have no timer of their own; they run when another
-    /// timer fires and before writes.
+    /// Returns when to retry or complete the outstanding confirmation request, or `None` if there is no such request.
+    /// Scans have no timer of their own; they run when another timer fires and before writes.
     pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
         (!self.checks.is_empty()).then_some(self.due)
     }
@@ -195,7 +195,8 @@ impl<P: Peer> KvState<P> {
                 check.their_heads.extend(heads);
             }
         }
-        // The latest writes to a frequently updated map may still be in flight.
+        // Purge immediately only if this node has seen all the heads that the confirmers reported. The latest writes to
+        // a frequently updated map may still be in flight.
         let has_all = |check: &PendingPurge| check.their_heads.iter().all(|head| self.context.contains(head));
         if purger.unanswered.is_empty() && purger.checks.iter().all(has_all) {
             purger.due = cx.now;
@@ -371,8 +372,8 @@ impl<P: Peer> KvMut<'_, P> {
         self.is_maintenance = false;
     }
 
-    /// Returns the writes of the deleted counters that all required members have confirmed and that have not changed
-    /// since.
+    /// Returns the writes to purge. They belong to the deleted counters whose deletion all required members have
+    /// confirmed, and that have not changed since the confirmation was requested.
     fn confirmed(&self, check: &PendingPurge, item: &Item) -> Context<Identity> {
         let mut unchanged = Context::new();
         if !check.their_heads.iter().all(|head| item.covers(head) || self.state.is_resolved(head)) {

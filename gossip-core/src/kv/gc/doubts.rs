@@ -34,8 +34,8 @@ pub(in crate::kv) struct Doubts {
     /// The writes that an anti-entropy response omitted as superseded. The writes that superseded them may not have
     /// arrived yet.
     pub(in crate::kv) skipped: DoubtList,
-    /// The writes that a member discarded because of a timeout on its own clock, such as a TTL. Another member may have
-    /// renewed their keys.
+    /// The writes that a member discarded because of a timeout on its own clock, such as a TTL. They may still be
+    /// valid, because another member may have renewed the TTL of the keys that they wrote.
     pub(in crate::kv) dropped: DoubtList,
 }
 
@@ -76,8 +76,8 @@ impl Doubts {
     }
 }
 
-/// A bounded set of writes, stored in two halves. Whenever the set has grown by `capacity` ranges, the older half
-/// is discarded and the recent half takes its place.
+/// A bounded set of writes, stored in two halves. Whenever the set has grown by `capacity` ranges, the older half is
+/// discarded and the recent half becomes the older one.
 #[derive(Clone, Debug, Default)]
 pub(in crate::kv) struct DoubtList {
     older: Context<Identity>,
@@ -108,8 +108,8 @@ impl DoubtList {
         self.halves().iter().any(|half| half.of(&last.writer).first().is_some_and(|run| run.0 <= last.counter))
     }
 
-    /// Returns whether the list contains a write, along with a counter up to which the same is true of the writer's
-    /// later writes.
+    /// Returns `(contained, last)`, where `contained` is whether the list contains the given write. The same answer
+    /// applies to all of the writer's writes from `counter` through `last`.
     pub(super) fn stretch(&self, writer: Identity, counter: u64) -> (bool, u64) {
         let older = stretch(self.older.of(&writer), counter);
         let recent = stretch(self.recent.of(&writer), counter);

@@ -1,8 +1,8 @@
 //! Expires keys whose TTL has elapsed, including during time that the node was suspended or stopped.
 //!
-//! Renewing a typed key, such as a counter or set, preserves its earlier writes. Its expiry on one member therefore
-//! does not prove that those writes are obsolete, so the member only hides the key from readers. In contrast, each
-//! write of a plain value supersedes the previous one, so an expired plain value is removed.
+//! Renewing the TTL of a typed key, such as a counter or set, preserves the key's earlier writes. If the key expires on
+//! one member, those writes may therefore still be valid elsewhere, so the member only hides the key from readers. In
+//! contrast, each write of a plain value supersedes the previous one, so an expired plain value is removed.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -42,7 +42,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Adopts the expiry time of another member's item if it is earlier and both items have the same heads.
+    /// Adopts the expiry time of `other`, another member's item for the key, if that time is earlier than the local one
+    /// and both items have the same heads.
     pub(in crate::kv) fn adopt_expiry(&mut self, cx: &Cx<'_, P>, key: &Key, other: &Item) {
         let Some(mut item) = self.store.view_unless_expired(key).map(Cow::into_owned).filter(Item::is_visible) else {
             return;
@@ -79,8 +80,8 @@ impl<P: Peer> KvState<P> {
         self.doubt_dropped(dropped);
         self.expire(cx);
 
-        // Treat the restart as a connectivity interruption, because other members may have renewed keys that had
-        // expired here before it.
+        // Treat the restart as a connectivity interruption, because other members may have renewed keys that expired on
+        // this node before the restart.
         if self.store.dead_entries().expired() > 0 {
             self.connectivity.record_interruption(cx);
         }

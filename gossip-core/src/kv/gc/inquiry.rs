@@ -1,7 +1,7 @@
 //! Resolves doubts about *skipped* writes, which an anti-entropy response omitted as superseded (see `doubts`).
 //!
-//! A doubt is resolved when another member knows that the write was superseded and this node has seen all of that
-//! member's writes, because those include the superseding write.
+//! A doubt is resolved when another member knows that the write was superseded and this node has seen every write that
+//! the other member has seen. This node must then have seen the superseding write too.
 //!
 //! Usually a single probe proves both conditions: the fingerprints match and the sender has no doubts. Otherwise this
 //! node runs a *round* with one member. It requests the status of the skipped writes and then the member's causal
@@ -66,7 +66,8 @@ pub(crate) enum Intent {
 #[derive(Debug)]
 pub(in crate::kv) struct DoubtResolver<P> {
     round: Option<Box<Round<P>>>,
-    /// When the last round ended, or when a probe last arrived while there were no skipped writes.
+    /// When the last round ended or, if there are no skipped writes, when the last probe arrived. The delay before the
+    /// next round is measured from this time.
     idle_since: Instant,
     /// The number of rounds started since a write was last skipped, which determines the backoff.
     pub(super) unsuccessful_rounds: u32,

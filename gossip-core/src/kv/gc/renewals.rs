@@ -36,8 +36,8 @@ pub(in crate::kv) struct Connectivity {
 }
 
 impl Connectivity {
-    /// Records a packet from a member. If it follows a long silence or the return of a member that was down, it marks
-    /// the end of an interruption.
+    /// Records that a packet has arrived from another member. If the packet follows a long silence or the return of a
+    /// member that was down, also records that an interruption has just ended.
     pub(in crate::kv) fn record_packet<P: Peer>(&mut self, cx: &Cx<'_, P>) {
         if self.is_silent(cx) || self.has_member_returned(cx) {
             self.record_interruption(cx);
@@ -88,9 +88,9 @@ impl<P: Peer> KvMut<'_, P> {
         // merged back in when it returns. A member that has seen the TTL needs no deletion: its copy expires unless it
         // renews the key.
         let all_know_ttl = expired.heads().iter().all(|head| state.stability.is_stable(head));
-        // A member can be down for a day, during which a busy key is rewritten right after each expiry. The copies on
-        // live members may expire slightly later than this one, so a write soon after the expiry must still delete
-        // them.
+        // A member can be down for a day, and a busy key may be rewritten right after each expiry during that time. The
+        // copies on live members may expire slightly later than this node's copy, so a write soon after the expiry must
+        // still delete those copies.
         let has_expired_everywhere = expired.expires.is_some_and(|at| cx.now.since(at) > max_silence(cx));
         let may_be_renewed_unseen = all_know_ttl && has_expired_everywhere && !cx.table.down().is_empty();
 

@@ -2,8 +2,8 @@
 //!
 //! An expired entry is the only evidence that such a key has expired. Without it, a member that missed the write with
 //! the TTL would resurrect the older value. Expired entries are therefore retained until every member has caught up,
-//! including members that have crashed or left. Because those may never return, the entries are subject to a memory
-//! limit, and the oldest are evicted first.
+//! including members that have crashed or left. Because such members may never return, the entries are subject to a
+//! memory limit, and the oldest are evicted first.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -89,8 +89,8 @@ impl<P: Peer> KvMut<'_, P> {
         state.doubt_dropped(dropped);
     }
 
-    /// Whether the member list is complete. After a restart, it is missing the members that have not been rediscovered
-    /// yet.
+    /// Whether this node knows all members of the cluster. After a restart, this is false until the node has
+    /// rediscovered them.
     fn knows_all_members(&self) -> bool {
         !self.state.is_joining && self.membership.absent_members() == 0 && !self.membership.has_former_members()
     }

@@ -57,7 +57,8 @@ impl<P: Peer> KvState<P> {
     fn status_from(&self, writer: Identity, counter: u64, is_same: bool) -> (Fate, u64) {
         let before_referenced = match self.store.next_referenced(writer, counter) {
             Some((referenced, _)) if referenced > counter => referenced - 1,
-            // The fingerprints match, so the requester stores this write too and can stop tracking it.
+            // The fingerprints match, so the requester stores this write too. Report it as `Gone`, which makes the
+            // requester remove it from its writes in doubt.
             Some((_, Fate::Held)) if is_same => return (Fate::Gone, counter),
             Some((_, fate)) => return (fate, counter),
             None => u64::MAX,

@@ -1,7 +1,7 @@
 //! Buffers incremental changes to large keys that arrive before the state that they apply to (their *base*).
 //!
-//! A frequently written key changes while it is being downloaded. Without those changes, every download would be out of
-//! date by the time it finished, and the key would never catch up.
+//! A frequently written key changes while it is being downloaded. If those changes were discarded, every download would
+//! be out of date by the time it finished, and this node's copy would never catch up.
 
 use core::time::Duration;
 
@@ -62,8 +62,8 @@ impl EarlyChanges {
         self.queue = VecDeque::new();
     }
 
-    /// Removes a change that can be applied to `known`, and returns the resulting state. Also discards changes that
-    /// `known` already includes.
+    /// Removes from the buffer a change that can be applied to `known`, the key's current state, and returns the state
+    /// after that change. Also discards changes that `known` already includes.
     fn take(&mut self, key: &Key, known: &Item) -> Option<Item> {
         let mut next = None;
         self.queue.retain(|early| {

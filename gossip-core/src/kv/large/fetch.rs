@@ -1,7 +1,7 @@
 //! Downloads keys that are larger than a packet.
 //!
-//! Another member announces such a key, and this node requests its parts. All downloads share one congestion window.
-//! The key is merged into the store once all of its parts have arrived.
+//! Another member *announces* such a key by sending its size and checksum, and this node then requests its parts. All
+//! downloads share one congestion window. The key is merged into the store once all of its parts have arrived.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -28,8 +28,8 @@ use crate::wire::kv::{Fetch, Part};
 /// (RFC 6928).
 const INITIAL_WINDOW: usize = 32;
 const MAX_WINDOW: usize = 256;
-/// The round-trip time, in milliseconds, that the unscaled maximum window is sized for. On longer paths, the window is
-/// scaled in proportion, by a factor of up to `MAX_STRETCH`, to maintain throughput.
+/// The round-trip time, in milliseconds, that `MAX_WINDOW` is sized for. To maintain throughput on paths with a longer
+/// round-trip time, the maximum window grows in proportion, by a factor of up to `MAX_STRETCH`.
 const SHORT_PATH_MILLIS: usize = 32;
 /// The largest factor by which the window is scaled on long paths. Builds for small devices do not scale the window.
 const MAX_STRETCH: usize = if cfg!(feature = "fast") { 8 } else { 1 };
@@ -37,7 +37,8 @@ const MAX_STRETCH: usize = if cfg!(feature = "fast") { 8 } else { 1 };
 /// `MAX_DOUBLINGS` times.
 const MAX_RETRIES: u32 = 6;
 const MAX_DOUBLINGS: u32 = 4;
-/// Maximum number of keys queued for download. Anti-entropy rediscovers the others.
+/// Maximum number of keys queued for download. Further announcements are ignored, and anti-entropy finds those keys
+/// again later.
 const MAX_WAITING: usize = 64;
 /// Maximum size in bytes of a key's metadata.
 const MAX_METADATA: usize = 1 << 16;
@@ -72,8 +73,8 @@ struct Download<P> {
     wanted: AnnouncedKey<P>,
     bytes: Vec<u8>,
     has: Vec<bool>,
-    /// Number of parts requested so far, in order from the first part. The next field counts the requested parts that
-    /// have not arrived.
+    /// Number of parts requested so far, in order from the first part. `missing` counts the requested parts that have
+    /// not arrived.
     asked: usize,
     missing: usize,
     request: Request,
@@ -135,8 +136,8 @@ impl<P> Default for Downloads<P> {
 }
 
 impl<P> Downloads<P> {
-    /// Whether announced keys are queued behind a saturated link. Another anti-entropy request would only announce them
-    /// again.
+    /// Whether announced keys are waiting to be downloaded because the link is saturated. Another anti-entropy request
+    /// would only cause the same keys to be announced again.
     pub(in crate::kv) fn has_backlog(&self) -> bool {
         !self.waiting.is_empty() && self.parts_in_flight() > 0 && self.limit.bytes() < MAX_WINDOW * PART
     }
@@ -191,8 +192,8 @@ impl<P: Peer> KvState<P> {
         if self.was_rejected(cx, &part) {
             return self.record_rejection(cx.now, dot);
         }
-        // The key has changed and may no longer have the requested parts, in which case no response would ever arrive.
-        // Restart the download.
+        // If a stalled download's key is announced with a different checksum, the key has changed. The requested parts
+        // may no longer exist, in which case no response would ever arrive, so restart the download.
         self.downloads
             .open
             .retain(|open| !(open.is_stalled() && open.wanted.dot == dot && open.wanted.sum != part.sum));
@@ -227,9 +228,9 @@ impl<P: Peer> KvState<P> {
             && (rejections.holds(cx.now, part.sum, is_full) || lacks_bytes && rejections.is_full(cx.now, cx.budget))
     }
 
-    /// Whether this node already has an announced key. Normally it is enough to have seen the identifying write.
-    /// However, members that have seen the same writes can still differ, so the checksums must also match once
-    /// anti-entropy finds no more missing writes.
+    /// Whether this node already has an announced key. Normally it is enough to have seen the write that identifies the
+    /// key. However, members that have seen the same writes can still hold different data. When recent anti-entropy
+    /// requests have returned nothing new, the checksum of the local copy must therefore match too.
     fn has_announced_key(&self, cx: &Cx<'_, P>, wanted: &AnnouncedKey<P>) -> bool {
         if !self.pull.is_fruitless() {
             return self.is_resolved(&wanted.dot);
@@ -301,8 +302,9 @@ impl<P: Peer> KvState<P> {
         self.answer_states(cx, from.addr.clone(), outgoing);
     }
 
-    /// Requests more parts once enough of the window is free. `is_arriving` returns whether a large broadcast of a
-    /// member's writes is being received, which probably contains the announced key.
+    /// Requests more parts once enough of the congestion window is free. `is_arriving` returns whether this node is
+    /// receiving a large broadcast of a member's writes. That member's keys are not downloaded in the meantime, because
+    /// the broadcast probably contains them.
     pub(in crate::kv) fn request_more_parts(
         &mut self,
         cx: &mut Cx<'_, P>,

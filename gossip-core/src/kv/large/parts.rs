@@ -20,8 +20,8 @@ use crate::wire::{Item as _, NoSpace, Writer, tag};
 
 /// Size in bytes of every part except the last. Two parts fit in a 1 200-byte packet, and one in the smallest packet.
 pub(in crate::kv) const PART: usize = 400;
-/// Size in bytes above which a key's siblings (concurrent values) are sent separately. Smaller keys take one round
-/// trip.
+/// Size in bytes above which a key's siblings (concurrent values) are sent separately. A smaller key is sent whole,
+/// because it can be downloaded in one round trip.
 const LONG: usize = 32 * PART;
 
 /// Maximum number of queued requests.
@@ -93,7 +93,7 @@ impl<P: Peer> KvState<P> {
         self.intents.push(cx.stats, to.clone(), Intent::Parts);
     }
 
-    /// Writes as many parts of the first request as fit.
+    /// Encodes as many parts of the oldest queued request as fit in the packet.
     pub(in crate::kv) fn write_parts(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
         let Some((to, fetch)) = self.uploads.fetches.pop_front() else { return };
         let mask = fetch.mask;

@@ -24,7 +24,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// How long ephemeral keys outlive an owner that is down or unknown.
+/// How long this node keeps another member's ephemeral keys after that member is declared down or becomes unknown.
 const GRACE: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -33,8 +33,8 @@ pub(in crate::kv) struct EphemeralKeys {
     /// The writer identities under which this process has written ephemeral keys. There can be several, because its
     /// generation may increase while it runs.
     writers: Vec<Identity>,
-    /// This node's keys that need to be written. `Some` holds the state from the current run that must be restored, and
-    /// `None` means that the key must be deleted.
+    /// This node's own keys that it needs to restore or delete. `Some` holds the state from the current run that must
+    /// be restored, and `None` means that the key must be deleted.
     pending: BTreeMap<Key, Option<Item>>,
     /// The other members that may have ephemeral keys, and when each was last known to be alive.
     owners: BTreeMap<NodeId, Instant>,
@@ -84,7 +84,8 @@ impl<P: Peer> KvState<P> {
         self.ephemeral_keys.writers.push(writer);
     }
 
-    /// Tracks a change to an own key that came from another member or from disk.
+    /// Updates the tracking of ephemeral keys after an own key was changed by data from another member or from disk. If
+    /// this node owns the key, this may schedule the key to be restored or deleted.
     pub(in crate::kv) fn track_ephemeral_change(&mut self, cx: &Cx<'_, P>, key: &Key, before: &Item, after: &Item) {
         let Some(owner) = key.owner() else { return };
         let run = &mut self.ephemeral_keys;

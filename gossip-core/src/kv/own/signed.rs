@@ -1,7 +1,7 @@
 //! Authenticates the keys in a member's own namespace, so that only their owner can write them.
 //!
-//! Each value is signed together with its key and version. Other members can still hide or delete a key, in which case
-//! the owner rewrites it.
+//! Each value is signed together with its key and version. A signature does not prevent other members from hiding or
+//! deleting a key, so the owner writes the key again if that happens.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -28,8 +28,8 @@ const MAX_REPAIRS: u32 = 1000;
 /// yet time to return and sign them.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The state for signing and verifying member-owned keys. It holds no key pair while the cluster accepts members that
-/// have none.
+/// The state for signing and verifying member-owned keys. While the cluster accepts members without a key pair, `key`
+/// is `None` and nothing is signed or verified.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct OwnKeys {
     key: Option<KeyPair>,
@@ -40,8 +40,8 @@ pub(in crate::kv) struct OwnKeys {
     checks: (u64, u32),
     /// This node's keys that other members have changed, with the values to restore.
     lost: VecDeque<(Key, Item)>,
-    /// This node's keys that may be unsigned or from an earlier run. Their values are read only when they are
-    /// processed.
+    /// This node's keys that may need to be signed again, because they may be unsigned or from an earlier run. The list
+    /// holds no values: `next_inherited` looks up each value when it checks the key.
     inherited: Vec<Key>,
     /// Whether `inherited` must be rebuilt.
     relist: bool,
@@ -80,8 +80,9 @@ impl OwnKeys {
         item.heads().iter().all(|dot| generation_of(dot.writer.generation) >= self.born)
     }
 
-    /// Extends this node's deletion of a key to the writes of its earlier runs. An earlier run may have rewritten the
-    /// key automatically and stopped before that write reached its disk.
+    /// If `known` is this node's deletion of one of its signed keys, marks the writes in `other` from this node's
+    /// earlier runs as deleted too. An earlier run may have rewritten the key automatically and stopped before that
+    /// write reached its disk, so the deletion would not otherwise cover that write.
     pub(in crate::kv) fn keep_deleted(&self, me: NodeId, key: &Key, known: &mut Item, other: &Item) {
         if self.are_signed() && key.scope() == Scope::Own(me) && known.is_deletion() {
             let last = known.heads().last().map_or(0, |head| head.writer.generation);
@@ -131,8 +132,8 @@ fn has_signatures(item: &Item) -> bool {
 impl<P: Peer> KvState<P> {
     /// Sets the key pair that signs this node's own keys, or `None` if the cluster accepts members without one.
     ///
-    /// With a key pair, the node accepts other members' own keys only if they are signed, and rewrites any of its own
-    /// that are unsigned or from an earlier run.
+    /// With a key pair, the node accepts keys that other members own only if their values are signed. It also rewrites
+    /// any of its own keys that are unsigned or from an earlier run.
     pub(crate) fn set_own_key_pair(&mut self, cx: &Cx<'_, P>, key: Option<KeyPair>) {
         let begins = key.is_some() && !self.own.are_signed();
         if self.own.born == 0 {
@@ -145,7 +146,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Runs `restore` with signature checks disabled. The restored writes and deletions come from this node's own
-    /// storage, so they must not be reverted.
+    /// storage, so the node must not undo them as it would undo another member's changes to its keys.
     pub(in crate::kv) fn without_verification(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -232,8 +233,8 @@ impl<P: Peer> KvState<P> {
         None
     }
 
-    /// Verifies that the new writes in an item were made by the key's owner. If the rate limit prevents verification,
-    /// they are rejected, and anti-entropy resends them.
+    /// Returns whether the new writes in an item are signed by the key's owner, or need no signature. Also returns
+    /// false if the rate limit prevents verification, in which case anti-entropy resends the writes later.
     pub(in crate::kv) fn verify_owner(&mut self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
         let Scope::Own(owner) = key.scope() else { return true };
         if !self.own.are_signed() || item.content().is_empty() {

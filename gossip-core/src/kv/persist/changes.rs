@@ -70,12 +70,12 @@ impl Tracking {
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     position: Position,
-    /// The cumulative uptime when the snapshot was taken. During the replay, the node's current time stands for the
-    /// moment of the snapshot.
+    /// The cumulative uptime when the snapshot was taken. During the replay, the node treats its current time as the
+    /// moment of the snapshot. The time that the records span is applied at the end.
     first_ms: u64,
-    /// Whether any journal records are missing. If so, only the keys of the later records are replayed, and not their
-    /// causal contexts. Those contexts would include writes whose keys were lost, which would cause the keys to be
-    /// deleted throughout the cluster.
+    /// Whether any journal records are missing. If so, the keys in the records after the gap are replayed, but their
+    /// causal contexts are not. Those contexts would include writes whose keys were lost, which would cause the keys to
+    /// be deleted throughout the cluster.
     pub(crate) has_gap: bool,
     /// The replayed keys that reference a write that is not in the causal context yet.
     ///
@@ -153,7 +153,8 @@ impl<P: Peer> KvState<P> {
         self.end_record();
     }
 
-    /// Discards the tracked changes if there are more than `max_entries`, and returns whether it did.
+    /// Discards the changes collected for the next journal record if they list more than `max_entries` keys. Returns
+    /// whether they were discarded.
     pub(crate) fn shed_changes(&mut self, max_entries: usize) -> bool {
         let is_full = self.store.changed() > max_entries;
         if is_full {

@@ -70,8 +70,9 @@ impl<P: Peer> KvState<P> {
     /// The causal context was captured earlier than these keys, which is safe:
     ///
     /// - If a key references a write that the context is missing, restoring the key also adds the write to the context.
-    /// - If a deleted key is set again before its tombstone is reached, the snapshot omits it. Restoring then treats
-    ///   its old writes as deleted, and the new write is recovered from the journal or from other members.
+    /// - If a deleted key is set again before the snapshot reaches its tombstone, the snapshot omits the key. Restoring
+    ///   then treats the key's old writes as deleted, and the new write is recovered from the journal or from other
+    ///   members.
     /// - The writes in doubt are saved last, so they include those of any keys that were dropped in the meantime.
     pub(crate) fn persist_keys(
         &self,
@@ -158,8 +159,9 @@ impl<P: Peer> KvState<P> {
         self.skip_used_generations(cx);
     }
 
-    /// Raises this node's generation above all of its previous ones. Other members may have writes from a previous run
-    /// that never reached the disk, so reusing its generation could reuse versions.
+    /// Raises this node's generation above every generation that it has used before. Other members may have writes from
+    /// a previous run that never reached the disk, so reusing that run's generation could assign the same version
+    /// twice.
     fn skip_used_generations(&self, cx: &mut Cx<'_, P>) {
         let last = generation_of(self.context.last_generation(cx.me.id));
         cx.me.generation = cx.me.generation.max(last.saturating_add(1));
@@ -190,8 +192,8 @@ impl Default for Writes {
 }
 
 impl Writes {
-    /// Adds a write, along with all writes with the same [`Version::life`] since the last one that was added.
-    /// Adding the last write of a transaction therefore adds the whole transaction.
+    /// Adds the write `version` to the batch, along with any earlier writes with the same [`Version::life`] that have
+    /// not been added yet. Adding the last write of a transaction therefore adds the whole transaction.
     ///
     /// Returns false if the write is no longer in the store. That cannot happen if you call this immediately after the
     /// write, before the node processes anything else.

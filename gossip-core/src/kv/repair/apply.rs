@@ -1,5 +1,6 @@
-//! Applies a received *delta*, which contains the surviving writes in a range of one writer's counters. Its entries are
-//! merged into the store, and the whole range is added to the causal context (the set of writes seen).
+//! Applies a received *delta*, which contains the writes in a range of one writer's counters, except those that have
+//! been superseded. The delta's entries are merged into the store, and the whole range is added to the causal context
+//! (the set of writes seen).
 
 use gossip_collections::{SmallVec, sort};
 use gossip_crdt::Dot;

@@ -12,8 +12,8 @@ use gossip_collections::map::BTreeMap;
 use crate::budget::Budget;
 use crate::time::Instant;
 
-/// A difference becomes a stalemate after both this many attempts and this much time. Until then, packet loss could
-/// explain it.
+/// A difference becomes a stalemate once this many repair attempts have been made and `STALEMATE_TIME` has elapsed.
+/// Until then, packet loss could explain why the difference persists.
 const STALEMATE_ATTEMPTS: u32 = 8;
 const STALEMATE_TIME: Duration = Duration::from_secs(10);
 /// The initial backoff of a stalemate, and the maximum number of times that it doubles.
@@ -52,7 +52,7 @@ impl Stalemates {
         if self.answered.len() > MAX_ANSWERED {
             self.answered.clear();
         }
-        // An empty context is exempt, because all new members share it.
+        // Ignore the fingerprint of an empty context (0), because every new member has that same fingerprint.
         context != 0 && now >= *self.answered.entry(context).or_insert(now) + STALEMATE_TIME
     }
 

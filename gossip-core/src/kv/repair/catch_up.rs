@@ -20,8 +20,9 @@ use crate::wire::kv::Section;
 /// Number of round trips allowed for exchanging the entries that differ. An entry larger than a packet is first
 /// announced and then fetched.
 const EXCHANGE_ROUNDS: u8 = 3;
-/// Maximum number of comparisons. The exchange is not acknowledged, so another comparison verifies it, but under
-/// continuous writes every comparison finds new differences.
+/// Maximum number of key-by-key comparisons per catch-up. The exchanged entries are not acknowledged, so another
+/// comparison checks that they arrived. The limit is needed because every comparison finds new differences under
+/// continuous writes.
 const MAX_COMPARISONS: u8 = 3;
 
 /// The state of [`Node::catch_up`](crate::Node::catch_up).
@@ -53,8 +54,8 @@ type Track<P> = fn(&mut KvState<P>, &mut Cx<'_, P>, &Source<'_, P>, &Section<'_>
 
 #[derive(Debug)]
 pub(in crate::kv) struct CatchingUp<P> {
-    /// Inspects a received section. This is a function pointer so that programs that never catch up do not link the
-    /// code.
+    /// The function that updates the progress from a received section. It is called through a pointer so that programs
+    /// that never catch up do not link its code.
     pub(in crate::kv) track: Track<P>,
     source: Identity,
     has_answered: bool,

@@ -40,8 +40,8 @@ pub(crate) enum Intent {
     Question,
     Answer(SmallVec<[u8; 64]>),
     Wants(Vec<Want>),
-    /// Send the state of these keys, which are listed in reverse order. The flag asks the receiver to report which of
-    /// their writes have been superseded.
+    /// Send the state of the keys in `outgoing`, which are listed in reverse order. `wants_answer` asks the receiver to
+    /// report which of these keys' writes have been superseded.
     States {
         outgoing: Vec<State>,
         wants_answer: bool,
@@ -270,7 +270,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Merges another member's state of the differing keys, and reports which of its writes were superseded here.
+    /// Merges another member's state of the differing keys, and tells that member which of the received writes this
+    /// node knows to be superseded.
     pub(in crate::kv) fn handle_states(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, states: States<'_>) {
         let mut outgoing = Vec::new();
         let mut offered_again = Vec::new();

@@ -34,7 +34,7 @@ impl Coverage {
         self.listed == Listed::All && self.awaited.is_empty()
     }
 
-    /// Marks the coverage as complete, because the fingerprints are equal.
+    /// Records that this node has seen all of the other member's writes. Call this when their fingerprints are equal.
     pub(in crate::kv) fn complete(&mut self) {
         self.listed = Listed::All;
         self.awaited.clear();
@@ -51,7 +51,8 @@ impl Coverage {
         self.awaited.retain(|(writer, run)| !missing(&[*run], context.seen(*writer).into_iter()).is_empty());
     }
 
-    /// Starts waiting for the writes in a page. Returns whether the page extended the list of writers.
+    /// Starts waiting for the writes that a context page lists. Returns whether the page covered any part of the
+    /// member's writer list that had not been received yet.
     pub(in crate::kv) fn add_page(&mut self, page: &ContextPage<'_>, max_writers: usize) -> bool {
         let listed = self.listed;
         if Listed::Through(page.after) > listed {

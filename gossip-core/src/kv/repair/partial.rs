@@ -1,8 +1,8 @@
 //! Anti-entropy for a *partial replica*: a node that has rejected keys because of its storage limits.
 //!
-//! Such a node never sees all writes, so it needs two additional repairs, both rate-limited. It requests the reserved
-//! keys, which tasks and the committee depend on, by name. It also compares keys periodically, to learn of deletions
-//! whose tombstones have been garbage-collected.
+//! Such a node never sees all writes, so it needs two additional repairs, both rate-limited. It explicitly requests the
+//! reserved keys that tasks and the committee depend on. It also runs a periodic key-by-key comparison, to learn of
+//! deletions whose tombstones have been garbage-collected.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -35,7 +35,7 @@ const MAX_COMPARISON_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct PartialReplica {
-    /// The first and last rejected write of up to `MAX_WRITERS` writers.
+    /// For each of up to `MAX_WRITERS` writers, the counter range from its first to its last rejected write.
     pub(in crate::kv) rejected: Vec<Range>,
     /// Whether `rejected` has changed since the last journal record.
     pub(in crate::kv) is_unsaved: bool,
@@ -45,9 +45,9 @@ pub(in crate::kv) struct PartialReplica {
 }
 
 impl PartialReplica {
-    /// Brings the next comparison forward. The store may be full of keys that other members have deleted, and one
-    /// comparison may find only some of them, so the long interval applies only after a comparison that removed
-    /// nothing.
+    /// Schedules the next comparison after the short `REQUEST_INTERVAL`. The store may be full of keys that other
+    /// members have deleted, and one comparison may find only some of them, so the long `COMPARISON_INTERVAL` applies
+    /// only after a comparison that removed nothing.
     pub(super) fn compare_soon(&mut self, now: Instant) {
         self.compare_at = now + REQUEST_INTERVAL;
     }

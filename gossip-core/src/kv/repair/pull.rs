@@ -1,9 +1,9 @@
 //! Schedules the key-value store's anti-entropy requests: which member to query for missing writes, and when. A request
 //! consists of this node's causal context (the set of writes it has seen), in one or more *pages*.
 //!
-//! At most one request is outstanding. The next one waits until the response is complete or times out, based on the
-//! measured round-trip time, so a slow or saturated link carries fewer requests. A request that returns nothing new
-//! doubles the interval to the next one, and new writes reset it (Trickle, RFC 6206).
+//! At most one request is outstanding. The next one waits until the response is complete or times out. The timeout is
+//! based on the measured round-trip time, so a slow or saturated link carries fewer requests. A request that returns
+//! nothing new doubles the interval to the next one, and new writes reset the interval (Trickle, RFC 6206).
 
 use core::time::Duration;
 
@@ -30,12 +30,12 @@ const MAX_TIMEOUT_DOUBLINGS: u32 = 2;
 /// If a response contains this many new ranges, this node also queries another member, which may have further writes or
 /// may be missing the new ones.
 const MANY_UPDATES: u32 = 2;
-/// Size in bytes above which a context is considered large. It does not fit in a datagram.
+/// Size in bytes above which a context is considered large, because it does not fit in a datagram.
 const LARGE_CONTEXT: usize = 1536;
 /// After a large broadcast of writes, this node expects further such broadcasts for this long.
 #[cfg(feature = "broadcast")]
 const BULK_WRITES_PAUSE: Duration = Duration::from_secs(3);
-/// Number of members sampled when looking for a closer source.
+/// Number of members sampled when looking for a closer member to request writes from.
 const NEAR_CANDIDATES: usize = 16;
 
 /// The range of writers that a context page covers. It starts after the writer `after`, and extends at least to the
@@ -131,8 +131,8 @@ pub(in crate::kv) struct Pull<P> {
     after: Option<Identity>,
     /// Whether the keys under `kv.priority` have been requested, or do not need to be.
     has_requested_priority: bool,
-    /// Whether this node is leaving. Its requests are then not rate-limited, because they let other members find out
-    /// which of its writes they are missing.
+    /// Whether this node is leaving. Its requests are then not rate-limited, because each request carries its causal
+    /// context, from which other members learn which of this node's writes they are missing.
     is_leaving: bool,
     /// When a large broadcast of writes last made progress.
     #[cfg(feature = "broadcast")]
@@ -178,8 +178,8 @@ impl<P: Peer> Pull<P> {
         self.fruitless_requests == MAX_DOUBLINGS
     }
 
-    /// Cancels requests to departed members. Cancelling the outstanding request also cancels the next one, which may
-    /// have been deferred until its timeout.
+    /// Cancels requests to departed members. Cancelling the outstanding request also cancels the next one, because the
+    /// next request may have been deferred until the outstanding one times out.
     pub(in crate::kv) fn cancel_departed(&mut self, is_gone: &dyn Fn(&P) -> bool) {
         let was_open = self.open.take_if(|open| is_gone(&open.with)).is_some();
         self.next.take_if(|next| was_open || is_gone(&next.with));
@@ -213,7 +213,8 @@ impl<P: Peer> KvState<P> {
         self.pull.next = None;
     }
 
-    /// Schedules a request to follow the outstanding one immediately, unless a transfer is already in progress.
+    /// Schedules a request to the member `with`, to be sent as soon as no other request is outstanding. Does nothing if
+    /// the next scheduled request continues a transfer that is already in progress.
     pub(in crate::kv) fn pull_immediately(&mut self, now: Instant, with: &P) {
         if self
             .pull
@@ -252,7 +253,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Schedules a request because a member's fingerprint differs. The missing writes are usually in flight, so the
-    /// request is delayed briefly. The delay is random, so that the two members do not both send one.
+    /// request is delayed briefly. The delay is random, so that the two members do not query each other simultaneously.
     pub(in crate::kv) fn on_fingerprint_mismatch(&mut self, cx: &mut Cx<'_, P>, with: &P) {
         match &mut self.pull.next {
             Some(NextRequest { reason: reason @ (Reason::Gap(_) | Reason::Page | Reason::Steady(_)), .. }) => {
@@ -278,8 +279,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Schedules a request because a pushed write reveals that earlier ones are missing. These are usually in flight
-    /// too, but if they are lost, this recovers them without waiting for the next probe.
+    /// Schedules a request because a pushed write reveals that earlier writes are missing. The earlier writes are
+    /// usually still in flight, but if they were lost, the request recovers them without waiting for the next probe.
     pub(in crate::kv) fn on_missing_writes(&mut self, cx: &mut Cx<'_, P>, with: &P, writer: Identity) {
         if self.pull.next.as_ref().is_none_or(|next| matches!(next.reason, Reason::Steady(_))) {
             self.pull_later(cx, with, Reason::Gap(writer));
@@ -433,8 +434,9 @@ impl<P: Peer> KvState<P> {
         self.intents.push(cx.stats, to, Intent::Context { reply, span });
     }
 
-    /// Handles a context page that was truncated after the writer `last`. The next page is sent immediately if the
-    /// request may send more pages. Otherwise it is sent later, and only if this page reveals no difference.
+    /// Continues a request whose context page was truncated after the writer `last`. The next page is sent immediately
+    /// if the request has not reached its page limit. Otherwise the next page is sent later, and only if this page
+    /// reveals no difference.
     pub(in crate::kv) fn on_truncated_page(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, last: Identity, reply: bool) {
         let until = cx.now + self.timeout_with_backoff(cx, &to.addr);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == to.addr) {
@@ -466,8 +468,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Requests the writes that another member's page shows to be missing here, unless a response is outstanding.
-    /// `span` covers their writers.
+    /// Requests the writes that this node is missing according to another member's context page, unless the response to
+    /// an earlier request is still expected. `span` covers the writers of the missing writes.
     pub(in crate::kv) fn pull_from(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, span: Span) {
         if self.are_writes_arriving(cx, from.addr) {
             return;

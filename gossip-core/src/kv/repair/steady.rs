@@ -10,7 +10,7 @@ use crate::time::Instant;
 
 /// Writes count as steady (continuous) until no write has been pushed for this long.
 const QUIET_TIME: Duration = Duration::from_secs(1);
-/// The delay that each byte of a request adds under steady writes, and the maximum total delay.
+/// Under continuous writes, each byte of a request delays the next request by this much, up to `MAX_PAUSE` in total.
 const PAUSE_PER_BYTE: Duration = Duration::from_millis(2);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 

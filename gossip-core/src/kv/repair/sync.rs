@@ -1,8 +1,8 @@
 //! The anti-entropy exchange of the key-value store.
 //!
 //! Two members whose fingerprints differ compare their causal contexts (the sets of writes they have seen) one *page*
-//! at a time. Each then sends *deltas* with the surviving writes that the other has not seen. A delta can be split
-//! anywhere, because it is complete for the range of versions that it specifies.
+//! at a time. Each then sends *deltas* with the writes that the other has not seen, except superseded ones. Each delta
+//! states the range of versions that it covers completely, so a long delta can be split at any version.
 
 use alloc::vec::Vec;
 
@@ -244,8 +244,8 @@ impl<P: Peer> KvState<P> {
 
     /// Merges the causal context of a member that holds the same entries and tombstones as this node.
     ///
-    /// That member has no entries for the writes that only it has seen. It may have dropped them locally instead of
-    /// seeing them superseded, so this node marks them as in doubt.
+    /// If the other member has seen a write that this node has not, neither of them stores that write. The other member
+    /// may have dropped it locally instead of seeing it superseded, so this node marks the write as in doubt.
     fn merge_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         self.inspect_page(cx, from, page);
         for seen in page.writers.iter() {

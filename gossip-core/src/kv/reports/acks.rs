@@ -1,8 +1,8 @@
 //! Write acknowledgements, which let the application wait until other members have a write to the key-value store.
 //!
-//! Each member that is alive when the wait starts is sent the write and a request for a receipt, repeatedly, until it
-//! confirms that it has seen the write. A causal context that includes the write, or an equal fingerprint, also counts
-//! as an acknowledgement.
+//! This node sends the write to each member that is alive when the wait starts, along with a request for a *receipt*,
+//! which lists the writes that the member has seen. It retries until the member confirms the write. A causal context
+//! that includes the write, or an equal fingerprint, also counts as an acknowledgement.
 //!
 //! One request covers all the writes awaited from a member. Members are queried a few at a time, in deadline order, so
 //! that waiting for a thousand members does not cause a burst.
@@ -271,10 +271,10 @@ impl<P: Peer> KvMut<'_, P> {
     /// those that are missing it. The node then emits [`Event::Acknowledged`], immediately if no acknowledgement is
     /// required.
     ///
-    /// Only the members that are currently alive count. One that fails afterwards remains
+    /// Only the members that are currently alive count. A member that fails afterwards remains
     /// [missing](crate::kv::Acks::missing) until it returns and acknowledges the write.
     /// [`Kv::acks`](crate::kv::Kv::acks) reports the progress until you call [`KvMut::forget_acks`]; the node never
-    /// does that automatically. Awaiting the same write again restarts the wait.
+    /// discards the progress automatically. Awaiting the same write again restarts the wait.
     ///
     /// # Errors
     /// [`KvError::NoSuchWrite`], and the errors of [`KvMut::check_await`].

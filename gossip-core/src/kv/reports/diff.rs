@@ -1,7 +1,7 @@
 //! Compares the key-value store with another member's at the application's request, and reports the differing keys.
 //!
-//! This reuses the key-by-key comparison of anti-entropy, so it also merges the other member's entries and sends those
-//! that it is missing. A difference has therefore usually been repaired by the time it is reported.
+//! This reuses the key-by-key comparison of anti-entropy, so both members also exchange the entries that they are
+//! missing. A difference has therefore usually been repaired by the time it is reported.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -107,7 +107,8 @@ impl Report {
         }
     }
 
-    /// Records a difference: the local keys, and how many keys to expect from the other member.
+    /// Records a difference that reconciliation has found. Adds the affected local keys to the report, and counts how
+    /// many keys the other member is expected to send.
     fn find(&mut self, store: &Store, found: &Found) {
         let index = store.index();
         for slot in index.ours(found) {

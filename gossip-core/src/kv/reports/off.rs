@@ -15,7 +15,7 @@ use crate::protocol::{Cx, Source};
 use crate::time::Instant;
 use crate::wire::kv::Seen;
 
-/// A placeholder without values, because comparisons produce no reports in this build.
+/// An uninhabited placeholder type, because comparisons produce no reports in this build.
 #[derive(Debug)]
 pub(in crate::kv) enum Report {}
 

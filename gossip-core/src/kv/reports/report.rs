@@ -43,8 +43,8 @@ pub struct Diff {
 pub enum End {
     /// All differences were found.
     Complete,
-    /// Some differences are missing, because there were too many or the comparison timed out. Compare again to find
-    /// them.
+    /// The list of differences is incomplete, because there were too many or the comparison timed out. Compare again to
+    /// find the rest.
     Partial,
     /// The member did not respond in time, or stopped responding.
     NoAnswer,

@@ -1,8 +1,8 @@
 //! Decides when to compact a key's counters and sketches by moving the totals of departed writers into *ledgers*.
 //!
 //! Members of version 0.1.3 or older cannot read ledgers, so a key only gets its first ledger when it reaches a limit
-//! at which those members would reject writes anyway. Newer members may exceed that limit by a *reserve*, so that they
-//! can keep writing until the ledger is written.
+//! at which those members would reject writes anyway. Newer members may exceed that limit by a margin, the *reserve*,
+//! so that they can keep writing until the ledger is written.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -36,8 +36,8 @@ fn max_value<P>(cx: &Cx<'_, P>) -> usize {
     cx.config.kv.max_value.min(cx.budget.value)
 }
 
-/// Whether a key is close to exceeding `kv.max_value`. Until it has a ledger, its size is calculated as older
-/// members calculate it.
+/// Whether a key is close to exceeding `kv.max_value`. Until the key has a ledger, its size includes the counters'
+/// start records, because members running older versions count them too.
 fn is_near_size_limit<P>(cx: &Cx<'_, P>, tracked: &TrackedKey) -> bool {
     let uncounted = if tracked.ledger_bytes > 0 { tracked.start_bytes } else { 0 };
     tracked.value_bytes - uncounted > max_value(cx) / 4 * 3
@@ -175,8 +175,8 @@ impl<P: Peer> KvState<P> {
             return true;
         }
 
-        // Rewriting a ledger increases its recorded age by the time for which the writing member has known it. Recently
-        // started members would add little, so they wait longest.
+        // Rewriting a ledger increases its recorded age by the time for which the writing member has known that ledger.
+        // A recently started member would add little to the age, so it uses the highest threshold.
         let is_new_member = tracked.since < self.retirement.started_at + RESTART_TIME;
         let half = batch_bytes(cx) / 2;
         let margin = half * usize::from(is_new_member) + ((half * draw as usize) >> 16);
@@ -213,8 +213,8 @@ impl<P: Peer> KvMut<'_, P> {
             let mut present = item.dots();
             present.retain(|dot| !has_departed(&self.cx, me, dot.writer));
             sort(&mut present);
-            // The entries of a small ledger are never folded together, so it stays exact however long a member is
-            // absent.
+            // Old entries are merged into a single entry only in a large ledger. A small ledger therefore stays exact,
+            // however long a member is absent.
             let may_fold = is_full || tracked.ledger_bytes > max_value(&self.cx) / 2;
             let terms = Retirement {
                 is_gone: &|writer| !is_full && present.binary_search_by_key(writer, |dot| dot.writer).is_err(),

@@ -13,7 +13,8 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 
 impl<P: Peer> KvState<P> {
-    /// Requests a joining member's version, if the store has had a ledger and the version is not known yet.
+    /// Requests a joining member's software version, if the store has ever had a ledger and that version is not known
+    /// yet.
     pub(in crate::kv) fn request_joiner_version(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if !self.retirement.has_had_ledger {
             return;
@@ -37,8 +38,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Returns the writes that the member at `addr` cannot decode. If its version is still unknown, requests it
-    /// again and returns `None`.
+    /// Returns the writes that the member at `addr` cannot decode. If the member's software version is still unknown,
+    /// requests the version again and returns `None`.
     pub(in crate::kv) fn unreadable_by(&mut self, cx: &mut Cx<'_, P>, addr: &P) -> Option<Context<Identity>> {
         let member = cx.table.find_addr(addr).map(|index| cx.table.row(index).member);
         match member.and_then(|member| self.retirement.joiners.get(&member)) {

@@ -33,8 +33,8 @@ use crate::time::Instant;
 /// How long information about retired writers is retained. A disconnected member can only rejoin safely if every write
 /// reaches it within this time.
 pub(super) const HORIZON: Duration = Duration::from_secs(30 * 24 * 3600);
-/// The size limit of a key's ledgers, in bytes per writer allowed by `kv.max_writers`. A counter's entry takes
-/// about 14 bytes.
+/// The size limit of a key's ledgers is `kv.max_writers` times this many bytes. One writer's entry in a counter's
+/// ledger takes about 14 bytes.
 const LEDGER_BYTES_PER_WRITER: usize = if cfg!(feature = "values") { 32 } else { 0 };
 
 /// Returns the size at which a key's ledgers stop accepting more writers.
@@ -64,8 +64,9 @@ pub struct Writers {
     pub waits_for: Option<NodeId>,
     /// When this node detected that it had been disconnected for longer than retired writers are retained.
     ///
-    /// Other members have discarded retired writers that this node may still know. The node has kept all of its data,
-    /// so it may have resurrected deleted keys and counted old increments twice.
+    /// By then, other members have discarded their information about retired writers whose data this node may still
+    /// hold. The node has kept all of its data, so it may have resurrected deleted keys and counted old increments
+    /// twice.
     pub missed_horizon_at: Option<Instant>,
 }
 
@@ -77,7 +78,8 @@ struct TrackedKey {
     revision: u64,
     since: Instant,
     ledger_bytes: usize,
-    /// The size of the key's content, excluding ledgers. Older members count all of it towards `kv.max_value`.
+    /// The size of the key's content, excluding ledgers. Members running older versions count all of it towards
+    /// `kv.max_value`.
     value_bytes: usize,
     /// The size of the counters' start records, which mark where each writer began counting. Like `reserve_bytes`, it
     /// is included in `value_bytes`, but this node does not count it towards the limit.

@@ -1,8 +1,8 @@
 //! Retirement records, which hold the part of the causal context that members no longer exchange during anti-entropy.
 //!
-//! A record lists counter ranges of departed writers that no key references any more, so it conveys the same
-//! information as a delta without entries. Each record is the value of an internal key, so it is replicated, persisted
-//! and expired like any other key. Its format is:
+//! A record lists the counter ranges of departed writers whose writes no key references any more. It therefore tells a
+//! member that these writes are obsolete, like a delta without entries. Each record is the value of an internal key, so
+//! it is replicated, persisted and expired like any other key. Its format is:
 //!
 //! ```text
 //! number | number of the last expired record | count | sorted writer hashes, 8 bytes each | (first, last)...

@@ -23,8 +23,9 @@ const QUERY_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of probe intervals between samples of the latest record number. This leaves a member more than enough
 /// time to catch up between samples.
 const SAMPLE_PROBES: u32 = 600;
-/// The threshold, in milliseconds, below which a member's turn to check counts as early. Each member delays its checks
-/// by a random offset, and in a large cluster about eight members have an offset below this value.
+/// Each member delays its checks for writers to retire by a random offset. If the offset is below this many
+/// milliseconds, the member also checks for older software versions before a key needs a ledger. In a large cluster,
+/// that applies to about eight members.
 const EARLY_TURN_MS: u64 = 8192;
 /// Maximum number of writers that are kept active because some of their writes are in doubt.
 const MAX_DOUBTED_WRITERS: usize = 1024;
@@ -139,7 +140,8 @@ impl<P: Peer> KvState<P> {
             return false;
         }
 
-        // Detect older members before a key needs a ledger, because they may be unreachable by then.
+        // Detect members that run an older version before a key needs a ledger, because they may be unreachable by
+        // then.
         let expects_ledger = is_sample_due
             && self.retirement.largest(|tracked| tracked.ledger_bytes) == 0
             && self.retirement.largest(|tracked| tracked.value_bytes) > cx.config.kv.max_value / 2;
@@ -158,7 +160,8 @@ impl<P: Peer> KvState<P> {
     /// Returns a new retirement record if enough departed writers are no longer referenced by any key.
     fn next_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
         let referenced = self.store.referenced_writers();
-        // Retire at least two writers, because writing the record keeps this node's own writer active.
+        // Retire at least two writers. Writing the record makes this node an active writer, so retiring only one might
+        // free nothing.
         let mut needed = (writer_slots(cx).saturating_sub(referenced) / 3).clamp(2, MAX_RUNS);
         if self.context.writers() < referenced + needed || self.context.records.all.len() >= max_records(cx) {
             return None;
@@ -189,8 +192,8 @@ impl<P: Peer> KvState<P> {
         (needed == 0 && !builder.is_empty()).then(|| Blob::from(&*builder.finish(&self.context.records)))
     }
 
-    /// Returns the oldest record without a TTL if that record should now expire. This is the case if there are too many
-    /// records, or if the later records already list as many writers as this node has slots for.
+    /// Returns the oldest record without a TTL if that record should now be given one. This is the case if there are
+    /// too many records, or if the later records already list as many writers as this node has slots for.
     fn surplus_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
         let mut oldest: Option<&Record> = None;
         let mut records = 0;
@@ -211,8 +214,8 @@ impl<P: Peer> KvState<P> {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Checks for writers to retire, or continues the current version check. Writes the ledgers and records once that
-    /// check completes without finding an older member.
+    /// Checks for writers to retire, or continues the current version check. Writes the ledgers and retirement records
+    /// once the version check completes without finding a member that runs an older version.
     #[inline(never)]
     pub(crate) fn retire_writers(&mut self) {
         let expects_members = self.state.is_joining || self.membership.absent_members() > 0;

@@ -43,8 +43,9 @@ pub(crate) const TOPIC: &[u8] = crate::reserved::topic::KV;
 const DATAGRAM_MESSAGE_LIFETIME: Duration = Duration::from_secs(5);
 /// Minimum time for which members cache and forward a message that is larger than a datagram.
 ///
-/// This is long enough for slow links, because broadcast delivers such a message more cheaply than anti-entropy. It is
-/// limited so that stale values do not accumulate when writes exceed the capacity of the links.
+/// This lifetime is long enough for slow links, because broadcast delivers such a message more cheaply than
+/// anti-entropy. It is kept short enough that stale values do not accumulate when writes exceed the capacity of
+/// the links.
 pub(in crate::kv) const LONG_MESSAGE_LIFETIME: Duration = Duration::from_secs(30);
 /// Members cache and forward every message for at least this many typical round-trip times.
 const MIN_LIFETIME_IN_ROUND_TRIPS: u32 = 16;
@@ -160,7 +161,7 @@ impl<P: Peer> KvState<P> {
     /// Clears the send timer if it has expired, and returns whether the unsent writes should be broadcast now.
     ///
     /// A node that has just started knows no other member. It holds back up to `MAX_UNSENT_WHILE_ALONE` writes until it
-    /// knows one, because anti-entropy alone would take long to spread them.
+    /// learns of another member, because spreading those writes by anti-entropy alone would be slow.
     fn poll_flush_due(&mut self, cx: &Cx<'_, P>) -> bool {
         let unsent_writes = if self.broadcast_progress.writer == self.last_write.writer {
             self.last_write.counter.saturating_sub(self.broadcast_progress.sent_through)

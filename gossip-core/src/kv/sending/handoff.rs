@@ -1,7 +1,7 @@
 //! Hands off this node's writes to other members before it leaves the cluster.
 //!
-//! In each round, the node asks its handoff targets for a *receipt*, which lists the writes of this node that they have
-//! seen. If a target is missing any, the node starts anti-entropy with it.
+//! In each round, the node asks its handoff targets for a *receipt*, in which a target lists which of this node's
+//! writes it has seen. If a target is missing any writes, the node starts anti-entropy with that target.
 
 use crate::handoff_targets::{HandoffTargets, TargetSet};
 use crate::kv::repair::pull::Span;

@@ -50,7 +50,8 @@ pub(in crate::kv) struct PreviousState {
 }
 
 impl PreviousState {
-    /// Returns `None` if the item is too small to be tracked.
+    /// Captures the state of `item` before a write. Returns `None` if the item is too small for its changes to be
+    /// tracked.
     pub(in crate::kv) fn new(item: &Item, now: Instant) -> Option<Self> {
         is_at_least(item, MIN_LARGE_ITEM_SIZE).then(|| Self {
             heads: SmallVec::from_slice(item.heads()),
@@ -61,8 +62,8 @@ impl PreviousState {
     }
 }
 
-/// Whether the item's encoding is at least `len` bytes long. Every dot is encoded with a node id, so counting the dots
-/// is sufficient for a large set or map.
+/// Whether the item's encoding is at least `len` bytes long. Every dot is encoded with a node id, so for a large set or
+/// map, the ids alone reach `len` and the full size need not be computed.
 fn is_at_least(item: &Item, len: usize) -> bool {
     let mut id_bytes = 0;
     item.content().dots(&mut |writer, _| id_bytes += writer.id.as_bytes().len());

@@ -175,8 +175,8 @@ impl<P: Peer> KvState<P> {
     }
 }
 
-/// Writes a key and its item into a packet. `dot` is the write of the item that identifies the entry. An empty item
-/// tells the receiver that this write no longer exists.
+/// Encodes a key and its item as an entry in a packet. The entry is identified by `dot`, which is one of the item's
+/// writes. An empty item tells the receiver that this write no longer exists.
 pub(crate) fn write_entry(
     packet: &mut Writer<'_>,
     key: &Key,
