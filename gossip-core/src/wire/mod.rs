@@ -238,8 +238,8 @@ pub mod tag {
     /// accompanies WHO_ARE_YOU.
     pub const SEEN: u8 = 71;
     /// The signatures of this packet's records and profiles, in reverse order. The section is read backwards: each item
-    /// has a signature count (1 byte, 0 to 2), preceded by that many pairs of public key (32 bytes) and signature (64
-    /// bytes).
+    /// ends with a signature count (1 byte, 0 to 2, plus 4 if there is a certificate). The signatures and any
+    /// certificate precede the count, each as a public key (32 bytes) and a signature (64 bytes).
     pub const SIGNATURES: u8 = 72;
     /// Announces that the sender has derived its pairwise key with the receiver, and asks the receiver to use it. The
     /// body is empty.
