@@ -1,5 +1,5 @@
-//! Selects the *confirmers* (*witnesses* in the wire format): the members that must confirm the deletion of a counter
-//! before its deletion record can be purged.
+//! Selects the *confirmers*: the members that must confirm the deletion of a counter before its deletion record can be
+//! purged.
 //!
 //! The record holds each writer's total at the time of the deletion. Without it, the deleted count could reappear in
 //! three ways:

@@ -1,8 +1,8 @@
 //! Tracks the writes to the key-value store that this node has seen, but cannot prove were superseded.
 //!
-//! A seen write is *resolved* (*sure* in the wire format) if this node stores it or knows that a later write superseded
-//! it. Otherwise it is *in doubt*. This node does not request a write that is in doubt, but accepts it if it arrives
-//! again, and never reports it as superseded.
+//! A seen write is *resolved* if this node stores it or knows that a later write superseded it. Otherwise it is *in
+//! doubt*. This node does not request a write that is in doubt, but accepts it if it arrives again, and never reports
+//! it as superseded.
 //!
 //! The writes in doubt are kept in two lists, `skipped` and `dropped`. To keep their counter ranges contiguous, the
 //! lists may also include writes that are stored or have not been seen. Such entries have no effect.
