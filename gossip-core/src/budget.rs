@@ -26,8 +26,8 @@ const MEMBER_BYTES: usize = 80 * size_of::<usize>();
 const ORIGIN_BYTES: usize = 400;
 /// Memory per key-value writer.
 const WRITER_BYTES: usize = 200;
-/// Actual memory per byte that the message cache accounts for. The cache underestimates the index overhead of short
-/// messages.
+/// Ratio of the message cache's actual memory usage to its own estimate. The cache underestimates the index overhead of
+/// short messages.
 const HISTORY_FACTOR: usize = 4;
 /// Minimum memory per key: its slots in the store's lists and indexes, including spare capacity.
 pub(crate) const KEY_SLOT_BYTES: usize = 24 * size_of::<usize>();

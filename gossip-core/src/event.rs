@@ -28,7 +28,7 @@ pub enum Event<P> {
         /// The number of live members that the contact knows, including itself, or the reason why the join failed.
         result: Result<usize, JoinError>,
     },
-    /// The member table changes since the previous batch, with one entry per member in the order of their first change.
+    /// Changes to the member table since the previous batch, with one entry per member, in order of first change.
     Members(Vec<MemberEvent<P>>),
     /// The network may be partitioned. Either this node no longer receives any packets, or many members failed at about
     /// the same time: at least three members and a quarter of those known, or all of this node's peers if it has two or

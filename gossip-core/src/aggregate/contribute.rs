@@ -95,7 +95,7 @@ impl Renewal {
     }
 }
 
-/// Renews this node's contributions if that is due.
+/// Renews this node's contributions if the renewal timer has expired.
 pub(crate) fn renew_if_due<P: Peer>(node: &mut Node<P>, now: Instant) {
     if node.renewal().0.take_if(|at| *at <= now).is_none() {
         return;

@@ -92,12 +92,12 @@ impl Link {
         self.rates.outbound.time_for(bytes)
     }
 
-    /// How long sending `bytes` to the member on the stream lane may show no progress before it counts as stalled.
+    /// Returns the stall timeout for sending `bytes` to the member on the stream lane.
     pub fn send_timeout(&self, bytes: usize) -> Duration {
         self.stream_timeout(self.send_time(bytes).saturating_sub(self.round_trip()) * SHARES)
     }
 
-    /// How long receiving `bytes` from the member on the stream lane may show no progress before it counts as stalled.
+    /// Returns the stall timeout for receiving `bytes` from the member on the stream lane.
     pub fn receive_timeout(&self, bytes: usize) -> Duration {
         self.stream_timeout(self.rates.inbound.time_for(bytes) * 2)
     }

@@ -1,5 +1,5 @@
-//! The address book, which holds the addresses at which this node looks for its cluster in addition to the member
-//! table.
+//! The address book: the addresses that this node contacts in order to find its cluster. The book supplements the
+//! member table.
 //!
 //! Addresses come from [`Node::join`](crate::Node::join), [`Contacts`](crate::lifecycle::Contacts) and a restored
 //! [`snapshot`]. Each [`entry`] has a source and a state. [`retries`] schedules joins to the addresses that have no
