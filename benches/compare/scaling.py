@@ -142,7 +142,7 @@ ROWS = [
     Row("watch one member's keys, shared keys", _watch_keys, 100_000, 0, 2),
     Row("idle second, delayed tasks", _idle, 70_000, 0, 4),
     # The goal is 3, but the response, the journal and the store each still process the whole map.
-    Row("increment a map's field, fields", _increment, 1000, 10, 6.3, members=2, disks=True),
+    Row("increment a map's field, fields", _increment, 1000, 10, 5.6, members=2, disks=True),
 ]
 
 
