@@ -25,7 +25,8 @@ fn render(template: &str) -> String {
 
     for line in template.lines() {
         if let Some((key, default)) = setting(line) {
-            let meaning = if comment.is_empty() { "See the row above.".into() } else { comment.join(" ") };
+            assert!(!comment.is_empty(), "the template does not describe {key}");
+            let meaning = comment.join(" ");
             page += &format!("| `{key}` | `{default}` | {meaning} |\n");
         } else if let Some(text) = line.strip_prefix("# ") {
             comment.push(text);
