@@ -65,9 +65,10 @@ pub struct BroadcastConfig {
     /// Total number of times that a member transmits a message in `push` mode. The default, 0, means four times the
     /// number of digits in the member count, as in memberlist.
     pub transmits: u16,
-    /// In `rumour` mode, a member stops gossiping a message once this many receivers already had it. In
-    /// `median_counter` mode, this is both the maximum of a message's counter and the number of rounds for which the
-    /// message is still gossiped after its counter reaches that maximum. 1 to 32, default 3.
+    /// Controls when a member stops gossiping a message: 1 to 32, default 3.
+    ///
+    /// In `rumour` mode, it stops once this many receivers already had the message. In `median_counter` mode, this is
+    /// the maximum of a message's counter, and the member stops this many rounds after the counter reaches it.
     pub rumour_counter: u8,
     /// Whether members compare their messages during probes and pull the ones that they missed. Without repair, missed
     /// messages are never recovered, so disable it only for measurements. Default true.

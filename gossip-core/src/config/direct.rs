@@ -9,8 +9,8 @@ use super::{ConfigError, check, check_interval};
 pub struct DirectConfig {
     /// Whether direct messages are enabled. If not, the node neither sends nor acknowledges them.
     pub enabled: bool,
-    /// Delivery timeout for a message. The timer resets whenever an earlier message is delivered, and a frame on a slow
-    /// link gets up to twice as long. Default 5 s.
+    /// Delivery timeout for a message. The timer resets whenever an earlier message is delivered, and a frame (stream
+    /// packet) on a slow link gets up to twice as long. Default 5 s.
     ///
     /// A datagram is first retransmitted after the measured round-trip time, but no sooner than half of
     /// `membership.probe_timeout`. The delay then doubles each time, up to `membership.probe_interval`. A frame is

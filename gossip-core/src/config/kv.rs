@@ -51,9 +51,9 @@ pub struct KvConfig {
     /// Maximum number of local writes that can wait for acknowledgements: 1 to 65 536, default 256. Additional ones
     /// fail with `TooManyAwaited`. Each uses 24 bytes per live member.
     pub max_awaited: usize,
-    /// The largest cluster, in live members, in which every contribution is replicated immediately, so that
-    /// [aggregates](crate::aggregate) are exact. Default 1000, and 0 disables exact aggregates. Larger clusters use
-    /// gossip averaging for changed values, which takes a minute or two to converge.
+    /// The largest cluster, in live members, in which every change to a member's value is replicated immediately, so
+    /// that [aggregates](crate::aggregate) are exact. Default 1000, and 0 disables exact aggregates. Larger clusters
+    /// use gossip averaging for changed values, which takes a minute or two to converge.
     pub exact_aggregates: usize,
 }
 

@@ -20,7 +20,8 @@ use crate::unread::{Arrears, Unread};
 
 /// How long a queue may stay non-empty before its reader no longer counts as prompt (keeping up with events).
 const BURST_TIME: Duration = Duration::from_secs(2);
-/// Burst capacity, as a multiple of one publisher's flow control window.
+/// The queue's capacity during a burst, as a multiple of `broadcast.history_bytes`, which bounds one publisher's flow
+/// control window.
 const MAX_WINDOWS: usize = 16;
 
 /// The limits of a queue.
@@ -63,9 +64,10 @@ struct Entry<P> {
 struct Account {
     events: usize,
     bytes: usize,
-    /// One entry for each loss marker in the queue.
+    /// The details of each gap of dropped events that is still in the queue.
     losses: VecDeque<Loss>,
-    /// Whether the last entry of this kind is a loss marker, to which further drops are added.
+    /// Whether the last entry of this kind is a loss marker (a placeholder for dropped events). If so, further drops
+    /// are added to that marker.
     ends_in_loss: bool,
     /// Whether the last event was dropped. Dropping continues until usage falls to half the limit, which produces a few
     /// long gaps instead of many short ones.
@@ -82,7 +84,7 @@ pub struct EventQueue<P> {
     /// When the queue last became non-empty.
     filled_at: Instant,
     was_emptied: bool,
-    /// Whether to free the memory of `entries` once they are read.
+    /// Whether `entries` grew large during a burst, so that its memory should be freed once the queue is empty.
     is_oversized: bool,
     last_loss: Loss,
     #[cfg(feature = "broadcast")]
@@ -246,7 +248,7 @@ impl<P> EventQueue<P> {
         Some(entry)
     }
 
-    /// Records dropped events in a loss marker after all queued events of their kind.
+    /// Records dropped events in a placeholder entry (loss marker) that follows all queued events of their kind.
     fn lose(&mut self, kind: Kind, events: u64) -> &mut Loss {
         if !self.accounts[kind as usize].ends_in_loss {
             self.append(kind, None, 0);

@@ -32,14 +32,15 @@ const CARD_RENEWAL: Duration = Duration::from_secs(24 * 3600);
 #[derive(Debug)]
 pub(super) struct AccessLayer<P> {
     pub(super) state: Access<P>,
-    /// The status when the last [`Event::Access`] was emitted.
+    /// The access control status as of the last [`Event::Access`], used to detect changes.
     reported: Option<AccessStatus>,
     review_at: Instant,
 }
 
 impl<P: Peer> AccessLayer<P> {
-    /// Whether it is normal for `from` to use another key. After a key change, live members use the old key until they
-    /// have switched, and expelled members use it until their request for the new key is refused.
+    /// Whether `from` is expected to encrypt with a key that this node does not have, which is then not reported. After
+    /// a key change, live members use the old key until they have switched, and expelled members use it until their
+    /// request for the new key is refused.
     pub(super) fn expects_other_key(&self, table: &Table<P>, from: &P) -> bool {
         let Some(row) = table.find_addr(from).map(|index| table.row(index)) else { return false };
         row.status.is_live() || self.state.expelled().iter().any(|expelled| expelled.id == row.member.id)
@@ -65,8 +66,8 @@ impl<P: Peer> Node<P> {
         let is_renewed = self.access.as_mut().map_or(Ok(false), |access| access.state.renew_invite(invite))?;
         if !is_renewed {
             let seed = core::array::from_fn(|_| self.shared.rng.u32() as u8);
-            // A running node keeps its key until the new admin's key arrives. A suspended node must not resume with its
-            // old key.
+            // A node that is already in an encrypted cluster keeps its key until the new admin's key arrives. A node
+            // that access control has suspended must not resume with its old key.
             let is_running = self.seal.is_some() && self.shared.table.len() > 1 && !self.is_suspended();
             let mut state = Access::new(self.shared.now, self.shared.me.id, invite, saved, seed, is_running)?;
             if state.has_key() || !is_running {
@@ -93,7 +94,8 @@ impl<P: Peer> Node<P> {
         Some(self.access.as_ref()?.state.status(self.date().unwrap_or(0)))
     }
 
-    /// Whether the node has no usable key: it has none, is still checking for a newer one, or has been refused.
+    /// Whether the node has no usable cluster key: it has none, is still checking for a newer one, or its request for
+    /// the key was refused.
     pub(crate) fn awaits_key(&self) -> bool {
         self.access.as_ref().is_some_and(|access| !access.state.is_running())
     }
@@ -110,12 +112,13 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Returns the members that the latest change expelled, each with its last known generation.
+    /// Returns the members that the latest change of the access list expelled, each with its last known generation.
     pub fn expelled(&self) -> &[Identity] {
         self.access.as_ref().map_or(&[], |access| access.state.expelled())
     }
 
-    /// Returns the state that an [`Admin`](crate::access::Admin) needs. This scans all member-owned keys in the store.
+    /// Returns the state that an [`Admin`](crate::access::Admin) needs to sign a change of the access list. This scans
+    /// all member-owned keys in the key-value store.
     ///
     /// # Errors
     /// Returns [`AccessError::NoAdmin`] if the node's invite has no admin, and [`AccessError::NoKey`] if the node has
@@ -191,7 +194,8 @@ impl<P: Peer> Node<P> {
         Some(effect.map(drop).ok_or(PacketError::Unopened))
     }
 
-    /// Sends a key request to the next hop of a join or ping, unless the receiver is known to be alive.
+    /// Follows a join request or ping with a request for the cluster key, unless the target is known to be alive. A
+    /// target that uses another key cannot decrypt the join request or ping.
     pub(super) fn ask_if_silent(&mut self, target: &Target<P>, next_hop: &P, lane: Lane) {
         let Some(access) = &mut self.access else { return };
         let table = &self.shared.table;
@@ -208,18 +212,19 @@ impl<P: Peer> Node<P> {
         Some(Transmit { to, len: packet.len() })
     }
 
-    /// Replaces an outgoing packet of a suspended node with a key request. Returns `false` for packets of the access
-    /// protocol, which may still be sent.
+    /// Replaces an outgoing packet with a request for the cluster key, while access control has suspended this node.
+    /// Returns `false` for packets of the access protocol, which may still be sent.
     ///
-    /// The packet has already been written, so the protocols treat it as lost and recover as they do from a partition.
+    /// The replaced packet has already been encoded, so the protocols treat it as lost and recover as they do from a
+    /// partition.
     pub(super) fn intercept(&mut self, to: &P, lane: Lane, packet: &[u8]) -> bool {
         let Some(access) = self.access.as_mut().filter(|_| packet.first() != Some(&FIRST_BYTE)) else { return false };
         access.state.ask(self.shared.now, to, lane);
         true
     }
 
-    /// Sends the expelled members a key request. Each of them then requests the new key and is refused, so it suspends
-    /// itself immediately instead of at its next probe.
+    /// Lets expelled members discover their expulsion immediately instead of at their next probe. This node sends each
+    /// a key request, which prompts that member to request the new key. The member is refused, and suspends itself.
     fn notify_expelled(&mut self) {
         let table = &self.shared.table;
         let rows = self.expelled().iter().filter_map(|member| table.find(member.id));
@@ -268,7 +273,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Runs the protocol's timers, and emits an event if the status has changed.
+    /// Runs the access protocol's timers, and emits an event if the access control status has changed.
     pub(super) fn advance_access(&mut self) {
         let now = self.shared.now;
         let unix_ms = self.date().unwrap_or(0);
@@ -278,7 +283,7 @@ impl<P: Peer> Node<P> {
         access.state.advance(now);
         if access.state.is_running() && !was_running {
             access.review_at = now;
-            // Join requests to these addresses were withheld until now.
+            // The node now has a usable cluster key, so send the join requests that were withheld until now.
             access.state.asked().for_each(|contact| self.membership.retry_join(&mut self.shared.cx(now), contact));
         }
 
@@ -298,8 +303,8 @@ impl<P: Peer> Node<P> {
         let is_fresh = self.kv().expires_in(own, &name).is_some_and(|left| left + CARD_RENEWAL > lifetime);
         if !is_fresh || self.kv().get(own, &name).is_none_or(|stored| stored.value != card) {
             let options = WriteOptions { expires: Some(lifetime), ..WriteOptions::default() };
-            // On failure, the next review retries. Until then, the admin's commands report that this member has no
-            // card.
+            // A failed write is retried after `REVIEW_INTERVAL`. Until then, the admin's commands report that this
+            // member has no card (member certificate).
             _ = self.kv_mut(self.shared.now).set_with(own, &name, &card, &options);
         }
     }

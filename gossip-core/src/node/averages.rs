@@ -1,5 +1,7 @@
-//! Hooks for averaging and renewing aggregates. A program that never enables them links neither that code nor the
-//! parsing and formatting of floating-point numbers.
+//! Function pointers to the code that averages aggregates and renews this node's contributions to them.
+//!
+//! A program that never enables these hooks links neither that code nor the parsing and formatting of floating-point
+//! numbers.
 
 use core::fmt;
 

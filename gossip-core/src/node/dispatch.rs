@@ -17,13 +17,13 @@ pub(super) enum Trust {
     /// The packet is encrypted with the cluster's shared key instead of the sender's own, so any member could have
     /// forged it. Membership accepts only the content whose signatures it can verify.
     SharedKey,
-    /// The sender's address or identity is in the member table, or this node is joining through it.
+    /// The sender's address or identity is in the member table, or this node is joining the cluster through the sender.
     Recognized,
     /// The sender is `Recognized`. If key pairs are required, it is also in the member table, which means that its
     /// signature has been verified.
     Admitted,
-    /// The sender is `Admitted` and the packet came from a member's address, so a response may be longer than the
-    /// request.
+    /// The sender is `Admitted` and the packet came from a member's address. Amplification attacks are then not a
+    /// concern, so a response may be longer than the request.
     Member,
 }
 
@@ -74,14 +74,16 @@ const fn lookup(tag: u8) -> (Handler, Trust) {
     use tag::*;
 
     match tag {
-        // The handler ignores replays, except to choose the key for its response.
+        // The encryption layer uses a replayed section only to choose the key for its response.
         KEY | SEEN | PAIR if cfg!(feature = "sealed") => (Seal, Untrusted),
 
-        // A joining node is still unknown when it sends these. A cookie then verifies its address.
+        // A joining node is not yet in the member table when it sends these. It then proves its address by echoing a
+        // cookie.
         PING | JOIN | WHO_ARE_YOU => (Membership, Untrusted),
         // The handlers match these responses to this node's own requests.
         ACK | PING_REPLY | COOKIE | WELCOME => (Membership, Untrusted),
-        // The handler adopts a cluster id only from a member, and an observed address only from a contact.
+        // The handler accepts a cluster id only from a member, and a report of this node's observed address only from a
+        // contact (seed node).
         CLUSTER | SEEN_AT => (Cluster, Untrusted),
         UPDATES | TABLE_PAGE | PROFILE => (Membership, SharedKey),
         NOTICES => (Membership, Recognized),
@@ -94,8 +96,8 @@ const fn lookup(tag: u8) -> (Handler, Trust) {
         PROGRESS => (Kv(KvHandler::Progress), Member),
         AVERAGE_ASK | AVERAGE_ANSWER => (Kv(KvHandler::Average), Member),
 
-        // All remaining sections also require a member's address. Their handlers check that, because several of them
-        // count rejections or need a specific member.
+        // All remaining sections must also come from a member's address. That check is left to their handlers, because
+        // several of them count rejections or accept only a specific member.
         PING_REQUEST => (Membership, Untrusted),
         TABLE_DIGEST | PROFILE_REQUEST | RECORD_REQUEST | SUSPICION | VETO | COORDINATE => (Membership, Recognized),
 
@@ -163,7 +165,7 @@ impl<P: Peer> Node<P> {
         }
         #[cfg(any(feature = "broadcast", feature = "kv"))]
         if let Some(hand_over) = &self.hand_over {
-            // A hand-over watches for acknowledgements from the members that it has asked.
+            // While this node hands over its writes and messages, any section may be a confirmation that it awaits.
             if let Some(section) = section.decode() {
                 (hand_over.handle_response)(self, now, source, &section);
             }
@@ -196,7 +198,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Passes a section to membership, which restricts what a forgeable or replayed packet can do.
+    /// Passes a section to the membership protocol, which limits the effect of packets that may be forged or replayed.
     #[inline]
     #[cfg_attr(not(feature = "sealed"), expect(unused_variables, reason = "only encryption proves anything"))]
     fn dispatch_membership(&mut self, now: Instant, source: &Source<'_, P>, proof: Proof, section: RawSection<'_>) {
@@ -286,7 +288,7 @@ mod tests {
         writer.bytes(&[tag, 1, 0]).unwrap();
         let len = writer.finish(&key);
 
-        // Only a decoder can reject the body.
+        // The body is arbitrary, so an error shows that the tag has a decoder.
         let Ok(packet) = Packet::decode::<u64>(&key, &buf[..len]) else { return true };
         !matches!(packet.sections::<u64>(sender.id).next(), Some(Section::Unknown(..)))
     }

@@ -64,7 +64,7 @@ impl<P: Peer> Node<P> {
         self.kv.has_refused_keys()
     }
 
-    /// Returns whether the node has rejected keys and still has no capacity for a value of the maximum size.
+    /// Returns whether the key-value store has rejected keys and still has no capacity for a value of the maximum size.
     #[cfg(feature = "kv")]
     #[doc(hidden)]
     pub fn lacks_memory_for_keys(&self) -> bool {

@@ -46,13 +46,13 @@ pub(super) struct HandOver<P: Peer> {
     writes: WriteHandoff,
     #[cfg(feature = "broadcast")]
     messages: MessageHandOver,
-    /// When the next round of requests is due. `None` once the hand-over has ended.
+    /// When the next round of receipt requests is due. `None` once the hand-over has ended.
     pub(super) round_at: Option<Instant>,
-    /// When a target last responded.
+    /// When any of the members that were asked for receipts last responded.
     answered_at: Instant,
-    /// When a target last confirmed something new.
+    /// When a member last confirmed a write or message that it had not confirmed before.
     progress_at: Instant,
-    /// Until this time, the hand-over continues even if the node is alone or no target responds.
+    /// Until this time, the hand-over keeps retrying even if the node has no peers or none of them responds.
     retry_until: Instant,
     /// Whether this hand-over was requested only by [`Node::flush`]. If so, it ends at `retry_until` at the latest.
     is_flush: bool,
@@ -100,13 +100,13 @@ impl<P: Peer> Node<P> {
     }
 
     /// Like [`Node::hand_over`], for a node that keeps running. The hand-over retries even if the node has no peers,
-    /// and ends at `deadline` at the latest. If the node starts to leave before `deadline`, it still keeps retrying
-    /// while it has no peers.
+    /// and ends at `deadline` at the latest. Starting to leave before `deadline` does not stop those retries.
     #[doc(hidden)]
     pub fn flush(&mut self, now: Instant, deadline: Instant) {
         if !self.membership.accepts_commands() {
-            // A leaving node already has a hand-over. A node that stopped because another process took over its id has
-            // none. In that case, record the outstanding writes and messages for `unconfirmed`, but send nothing.
+            // The node is either leaving, and already has a hand-over, or has stopped because another process took over
+            // its id. In the second case, record the outstanding writes and messages so that `unconfirmed` can report
+            // them, but send nothing.
             if self.hand_over.as_ref().is_none_or(|previous| previous.is_flush) {
                 self.begin_hand_over(now).round_at = None;
             }
@@ -119,7 +119,8 @@ impl<P: Peer> Node<P> {
         self.continue_hand_over(now);
     }
 
-    /// Adds all writes and messages accepted so far to the hand-over, and makes its next round due.
+    /// Adds all writes and messages accepted so far to the hand-over, and schedules its next round of receipt requests
+    /// for now.
     fn begin_hand_over(&mut self, now: Instant) -> &mut HandOver<P> {
         // A node may flush any number of times, so the messages and targets of finished flushes must not accumulate.
         self.hand_over.take_if(|previous| previous.is_flush && previous.round_at.is_none());
@@ -158,7 +159,7 @@ impl<P: Peer> Node<P> {
         unconfirmed
     }
 
-    /// Starts the next round of requests if it is due.
+    /// Asks the hand-over's target members which writes and messages they have received, if the next round is due.
     fn continue_hand_over(&mut self, now: Instant) {
         let cx = &mut self.shared.cx(now);
         let Some(hand_over) = &mut self.hand_over else { return };
@@ -210,7 +211,8 @@ impl<P: Peer> Node<P> {
         let config = &self.shared.config.membership;
 
         let is_done = if is_confirmed {
-            // Do not wait long for a dead or slow target, which can get writes and small messages from other members.
+            // Everything has been confirmed by at least one member. Do not wait long for the remaining targets, which
+            // can get writes and small messages from other members.
             now >= hand_over.progress_at + config.probe_timeout
                 || hand_over.targets.live(table).all(|(target, _)| hand_over.is_held_by(target))
         } else if now < hand_over.retry_until {

@@ -38,7 +38,8 @@ impl<P: Peer> Node<P> {
         self.membership.set_roster(cx, roster);
     }
 
-    /// Rewrites this node's own keys that have lost their value or are missing a signature.
+    /// Rewrites the entries in this node's own key-value namespace that another member has deleted, or that were
+    /// written before signing was enabled or before a restart.
     #[cfg(feature = "kv")]
     pub(super) fn repair_own_keys(&mut self, now: Instant) {
         let own = Scope::Own(self.shared.me.id);
@@ -49,13 +50,15 @@ impl<P: Peer> Node<P> {
         self.delete_unsigned_keys(now);
     }
 
-    /// Deletes the unsigned keys of departed members. New members reject such keys, and would wait for them forever.
+    /// Deletes the unsigned key-value entries of departed members. New members reject such entries, and would wait for
+    /// them forever.
     #[cfg(feature = "kv")]
     fn delete_unsigned_keys(&mut self, now: Instant) {
         for (owner, key) in self.kv.poll_unsigned_keys(now, self.shared.me.id) {
             let is_gone = match self.members().get(owner) {
                 Some(member) => member.status == crate::Status::Left,
-                // After a restart, an unknown owner may be a live member that this node has not discovered yet.
+                // After a restart, the key's owner may be a live member that this node has not rediscovered yet. Treat
+                // it as gone only once this node has peers and is no longer looking for members from its snapshot.
                 None => self.members().live() > 1 && self.absent_members() == 0,
             };
             if is_gone {
@@ -71,7 +74,7 @@ impl<P: Peer> Node<P> {
         self.membership.takes_unsigned()
     }
 
-    /// Returns whether a member signs its records. Always `false` if this node has no key pair.
+    /// Returns whether a member signs its membership records. Always `false` if this node has no key pair.
     pub fn is_signed(&self, id: NodeId) -> bool {
         self.shared.table.find(id).is_some_and(|index| self.membership.is_signed(index))
     }

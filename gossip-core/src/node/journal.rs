@@ -40,7 +40,7 @@ pub struct Recovery<'a, P: Peer> {
     replay: Replay,
     /// The most recent member list.
     members: Vec<SavedMember<P>>,
-    /// The members of the last member record.
+    /// The members listed in the last journal record that came from `Node::member_record`.
     known_members: Option<Vec<FormerMember<P>>>,
     /// Whether a snapshot has been restored and that snapshot specifies its position in the journal.
     has_position: bool,
@@ -163,7 +163,8 @@ impl<P: Peer> Recovery<'_, P> {
             return Err(SnapshotError::Damaged);
         }
         if !self.has_position {
-            // Older journals contain individual writes, and merging those requires the complete causal context.
+            // A snapshot without a position has an old-format journal of individual writes. Merging those requires a
+            // complete causal context, so first mark every write that the restored keys reference as seen.
             self.node.kv.mark_ahead_seen(&self.node.shared.cx(self.now), &mut self.replay);
         }
         Ok(())
@@ -189,7 +190,8 @@ impl<P: Peer> Recovery<'_, P> {
     /// Returns an error if the record is corrupt, truncated or has an unsupported version.
     pub fn record(&mut self, record: &[u8]) -> Result<bool, SnapshotError> {
         if record.starts_with(snapshot::MAGIC) {
-            // A snapshot with a position already includes all records in this older format.
+            // This record has the old journal format. A snapshot that stores its journal position is newer, and already
+            // includes all such records.
             return if self.has_position { Ok(false) } else { self.node.restore(self.now, record).map(|()| true) };
         }
         let (content, sum) = record.split_last_chunk::<8>().ok_or(SnapshotError::Format)?;
@@ -223,7 +225,7 @@ impl<P: Peer> Recovery<'_, P> {
         self.node.kv.replay_changes(&mut self.node.shared.cx(self.now), &mut self.replay, reader).map(|()| true)
     }
 
-    /// Completes the recovery. The stored members become contacts, as with [`Node::restore`].
+    /// Completes the recovery. The stored members become contacts (seed nodes), as with [`Node::restore`].
     ///
     /// Returns whether you should write a new snapshot, which is the case if there was no snapshot, the snapshot had an
     /// older version, or journal records after the snapshot are missing.

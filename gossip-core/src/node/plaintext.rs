@@ -13,7 +13,8 @@ use crate::wire::Packet;
 pub(super) struct Proof;
 
 impl Proof {
-    /// Whether a packet from a member's address may be attributed to a member.
+    /// Whether a packet from a member's address may be treated as coming from a member. Without encryption, the address
+    /// is the only evidence.
     pub(super) fn permits_member(self, _is_in_table: bool) -> bool {
         true
     }

@@ -25,7 +25,7 @@ struct PacketInfo<'a, P> {
     lane: Lane,
     /// The packet's length in bytes.
     len: usize,
-    /// `None` if the short name cannot be resolved.
+    /// The sender, or `None` if the header has only a short name (an identity hash) that this node cannot resolve.
     sender: Option<Identity>,
     row: Option<MemberIndex>,
     is_from_advertised_addr: bool,
@@ -214,8 +214,8 @@ impl<P: Peer> Node<P> {
                 Err(PacketError::OwnPacket)
             };
         }
-        // Never respond to WHO_ARE_YOU with another one. That request may itself identify its sender only by a short
-        // name, so two nodes that do not know each other would loop forever.
+        // Never respond to a `WHO_ARE_YOU` request with another one. The request may itself identify its sender only by
+        // a hash, so two nodes that do not know each other would loop forever.
         if !sections.any(|section| matches!(section, Section::Membership(membership::Section::WhoAreYou))) {
             self.membership.request_identity(cx, source);
         }

@@ -60,8 +60,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns the other live members, each with the key that encrypts packets to it, or `None` if they are sent in
-    /// plaintext. Once no member uses one of the keyring's secondary lines (those after the first), you can remove that
-    /// line from every member's keyring.
+    /// plaintext. During a key rotation, you can remove an old key (any keyring line after the first) from every
+    /// member's keyring once no member uses it.
     pub fn keys_in_use(&self) -> impl Iterator<Item = (NodeId, Option<KeyId>)> + '_ {
         let table = &self.shared.table;
         let others = table.rows().skip(1).filter(|row| row.status.is_live()).map(|row| row.member.id);
@@ -71,8 +71,8 @@ impl<P: Peer> Node<P> {
         })
     }
 
-    /// Returns whether the keyring line that a member last used has since been removed. Such a member may be unable to
-    /// decrypt packets with the key that [`Node::keys_in_use`] reports.
+    /// Returns whether the key that a member last used has since been removed from this node's keyring. Such a member
+    /// may be unable to decrypt packets with the key that [`Node::keys_in_use`] reports.
     pub fn has_dropped_key_of(&self, id: NodeId) -> bool {
         let table = &self.shared.table;
         self.seal.as_ref().zip(table.find(id)).is_some_and(|(seal, index)| seal.has_dropped_line_of(table, index))
@@ -122,8 +122,8 @@ impl<P: Peer> Node<P> {
             cx.events.push(Event::ForeignKey { peer: from.clone(), mark });
         }
         if asks {
-            // The response must be shorter than the packet, so that two nodes with different keys soon stop responding
-            // to each other.
+            // Ask the sender to identify itself. The request must be shorter than the packet that triggered it, so that
+            // two nodes with different keys soon stop responding to each other.
             let source =
                 Source { addr: from, sender: *cx.me, row: None, max_answer: Some(len.saturating_sub(1) as u32), lane };
             self.membership.request_identity(cx, &source);
@@ -133,8 +133,8 @@ impl<P: Peer> Node<P> {
 }
 
 impl Proof {
-    /// Whether a packet from a member's address may be attributed to a member. An encrypted packet must also be fresh,
-    /// and its sender must be in the member table.
+    /// Whether a packet from a member's address may be treated as coming from a member. An encrypted packet qualifies
+    /// only if it cannot be a replay and its sender is in the member table.
     pub(super) fn permits_member(self, is_in_table: bool) -> bool {
         self == Self::Unsealed || self.is_fresh() && is_in_table
     }

@@ -46,7 +46,7 @@ enum PacketKind {
     Other,
 }
 
-/// The intent of any protocol.
+/// What an outgoing packet is for: a send request (intent) that one of the protocols has queued.
 enum Purpose {
     Membership(membership::Intent),
     #[cfg(feature = "direct")]
@@ -83,8 +83,8 @@ impl Purpose {
         }
     }
 
-    /// Classifies the packet for the encryption layer. The class determines which generation (run) of the receiver can
-    /// decrypt the packet.
+    /// Classifies the packet for the encryption layer. The class determines which generation (process lifetime) of the
+    /// receiver can decrypt the packet.
     #[cfg(feature = "sealed")]
     fn seal_class(&self) -> SealClass {
         use membership::Intent;
@@ -141,8 +141,9 @@ impl<P: Peer> Node<P> {
             if let Some(transmit) = self.poll_access(lane, buf) {
                 return Some(transmit);
             }
-            // Apply the uplink's rate limit only if the event loop is fast. A slow loop looks like queueing delay, and
-            // the limit would delay acks by whole iterations of the loop.
+            // Apply the estimated rate limit of this node's network link only if the event loop is fast. A slow loop is
+            // indistinguishable from queueing on the link, and the limit would delay acks by whole iterations of the
+            // loop.
             let is_loop_fast = self.shared.table.paths.own_delay.turns.pace().is_zero();
             self.shared.pacing.limit(self.shared.uplink.limit(self.shared.now).filter(|_| is_loop_fast));
             if !self.shared.pacing.allows(self.shared.now) {
@@ -191,8 +192,9 @@ impl<P: Peer> Node<P> {
                 self.ask_if_silent(&target, detour_addr.as_ref().unwrap_or(&target.addr), lane);
             }
 
-            // If the uplink's queue appears long, measure it with a ping. After a failure detection packet, do so only
-            // if the uplink appears full, because an overestimate would then block all other packets.
+            // If the estimated queue on this node's network link is long, check the estimate with a ping. After a
+            // failure detection packet, check only if the queue appears full, because an overestimate would then block
+            // all other packets.
             let needs_estimate = !is_failure_detection || self.is_uplink_full();
             if needs_estimate && lane == Lane::Datagram && self.shared.uplink.backlog.needs_measuring(self.shared.now) {
                 self.membership.probe_uplink(&mut self.shared.cx(now), &target);
@@ -217,8 +219,9 @@ impl<P: Peer> Node<P> {
         !self.shared.pacing.is_short() && !self.is_uplink_full()
     }
 
-    /// Whether the uplink's queue is so long that only urgent packets may be sent. A node that is leaving ignores the
-    /// queue: the node has little time to hand over its writes, and no longer needs its pings to be on time.
+    /// Whether the queue on this node's network link is so long that only urgent packets may be sent. A leaving node
+    /// ignores the queue, because it has little time to hand over its writes and no longer needs its pings to be on
+    /// time.
     fn is_uplink_full(&self) -> bool {
         self.membership.accepts_commands() && self.shared.now < self.shared.uplink.backlog.has_room_at()
     }
@@ -261,7 +264,7 @@ impl<P: Peer> Node<P> {
         .contains(&true)
     }
 
-    /// Dequeues the most urgent intent across all protocols.
+    /// Dequeues the most urgent send request (intent) across all protocols.
     fn poll_purpose(&mut self, lane: Lane) -> Option<(Target<P>, Purpose)> {
         if let Some((to, intent)) = self.membership.poll_urgent(&mut self.shared.table, lane) {
             return Some((to, Purpose::Membership(intent)));
@@ -332,7 +335,8 @@ impl<P: Peer> Node<P> {
         self.shared.advance(now);
         #[cfg(feature = "sealed")]
         if self.seal.is_none() && matches!(purpose, Purpose::Membership(membership::Intent::PingAnyGeneration(_))) {
-            // This extra ping is needed only with encryption. Otherwise a restarted member can read the ordinary ping.
+            // This extra ping is for a member that may have restarted, and so cannot decrypt packets addressed to its
+            // previous generation. Without encryption, the ordinary ping is enough.
             return None;
         }
         let row = self.receiver_row(to, &purpose);
@@ -397,15 +401,15 @@ impl<P: Peer> Node<P> {
         Some(packet.finish(&self.shared.hashes))
     }
 
-    /// Returns this node's short name if the packet should use it instead of the full identity. `limit` is the maximum
-    /// length of the packet.
+    /// Returns this node's short name (a 4-byte hash) if the packet's header should use it instead of the full
+    /// identity. `limit` is the maximum length of the packet.
     #[inline]
     fn short_name_for(&self, receiver: Option<MemberIndex>, purpose: &Purpose, limit: usize) -> Option<u32> {
         let Shared { table, me, .. } = &self.shared;
         let is_short = if matches!(purpose, Purpose::Membership(membership::Intent::WhoAreYou)) {
             // The receiver may not know this node either, so prefer the full identity. Fall back to the short name if
-            // the response would otherwise exceed the limit, as it does for a bare ping. Not responding at all would
-            // look like a failure.
+            // the packet would otherwise exceed `limit`, as in a response to a minimal ping. Sending nothing would make
+            // this node appear to have failed.
             limit < full_who_are_you_len(*me)
         } else {
             receiver.is_some_and(|row| table.row(row).knows_me())
@@ -430,8 +434,8 @@ impl<P: Peer> Node<P> {
         Some(seal.plan_packet(&seal_cx, receiver, purpose.seal_class()))
     }
 
-    /// Returns the receiver's row in the member table. `None` if it has no row, or if the packet must be readable by
-    /// any generation (run) of the node at that address.
+    /// Returns the receiver's index in the member table. Returns `None` if the receiver is not listed, or if the packet
+    /// must be readable even if the node at that address has restarted.
     #[inline]
     fn receiver_row(&self, to: &Target<P>, purpose: &Purpose) -> Option<MemberIndex> {
         let table = &self.shared.table;
@@ -448,8 +452,9 @@ impl<P: Peer> Node<P> {
     }
 
     /// Piggybacks gossip on a datagram, unless sending is throttled and longer packets would delay the next pings.
-    /// Frames carry no gossip, because each update is transmitted only a limited number of times, and a large frame
-    /// would spend those transmissions on a single receiver.
+    ///
+    /// Stream packets carry no gossip, because each update is transmitted only a limited number of times, and one large
+    /// packet would spend those transmissions on a single receiver.
     #[inline]
     fn add_gossip(&mut self, now: Instant, lane: Lane, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
         if lane == Lane::Datagram && self.may_send_non_urgent() {
@@ -462,7 +467,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Encodes the sections for an intent, and adds their size to the protocol's byte counter.
+    /// Encodes the sections for a queued send request, and adds their size to the protocol's byte counter.
     fn write_purpose(&mut self, now: Instant, to: &Target<P>, purpose: Purpose, packet: &mut Writer<'_>) {
         let cx = &mut self.shared.cx(now);
         let header_len = packet.len();
@@ -497,9 +502,9 @@ impl<P: Peer> Node<P> {
         *byte_counter += (packet.len() - header_len) as u64;
     }
 
-    /// Fills the rest of a packet. A ping or ack first gets the fingerprints of the protocols. Then the key-value
-    /// store's gossip may use half of the free bytes, or all of them if no membership updates are queued. Membership
-    /// updates take the rest.
+    /// Fills the rest of a packet with gossip. A ping or ack first gets each protocol's fingerprint (state hash).
+    /// Key-value updates may then use half of the free bytes, or all of them if no membership updates are queued.
+    /// Membership updates take the rest.
     fn fill_with_gossip(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
         let cx = &mut self.shared.cx(now);
         if self.membership.may_be_down(cx.table, row) {

@@ -33,7 +33,7 @@ fn node() -> Node<u64> {
     node
 }
 
-/// Returns the source of a packet that names the node at `sender`, and arrives from `addr`.
+/// Returns the `Source` of a packet that claims to be from the node at `sender`, and arrives from `addr`.
 fn source<'a>(node: &Node<u64>, sender: u64, addr: &'a u64, proof: Proof) -> Source<'a, u64> {
     let row = node.shared.table.find(identity(sender).id);
     let is_from_member = node.shared.table.find_addr(addr).is_some() && proof.permits_member(row.is_some());

@@ -87,7 +87,7 @@ pub enum MemberUpdate<P> {
 #[derive(Debug)]
 pub struct MemberView<P> {
     seen: BTreeMap<NodeId, LiveMember<P>>,
-    /// The live member in each row of the member table, as of the last refresh.
+    /// The id of the live member, if any, at each index of the member table, as of the last refresh.
     rows: Vec<Option<NodeId>>,
     /// The identity of the node that the member table belongs to, and the table's revision, as of the last refresh.
     revision: Option<(Identity, u64)>,
@@ -138,7 +138,8 @@ impl<P: Peer> MemberView<P> {
         updates
     }
 
-    /// Returns the changed rows in ascending order, and records the table's current revision.
+    /// Returns the member table indices that have changed, in ascending order, and records the table's current
+    /// revision.
     fn changed_rows(&mut self, members: &Members<'_, P>) -> Vec<usize> {
         self.rows.resize(self.rows.len().max(members.row_limit()), None);
         let last = self.revision.replace((members.owner(), members.revision()));

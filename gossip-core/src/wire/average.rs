@@ -8,26 +8,28 @@ pub use crate::aggregate::average::{Extremes, Sums};
 use crate::aggregate::average::{MAX_BUCKETS, MAX_HASHES, MAX_TOP};
 use crate::aggregate::{MAX_NAME, MAX_NUMBER};
 
-/// Maximum absolute value of an estimate's weight, in total or in one histogram bucket. Weights can temporarily leave
-/// the range 0 to 1 while a response is in flight.
+/// Maximum absolute value of a count in an averaged estimate, in total or in one histogram bucket. Counts are normally
+/// fractions from 0 to 1, but can leave that range while a response is in flight.
 const MAX_SHARE: f64 = 4.0;
 /// Maximum number of times that histogram buckets are merged. At this limit, all positive values share one bucket.
 const MAX_MERGES: u8 = 15;
 
-/// An estimate (in a request), or the cumulative amount that the sender has transferred to the receiver (in a
-/// response).
+/// One side of a pairwise averaging exchange for an aggregate.
+///
+/// A request carries the sender's estimate. A response carries the cumulative amount that the sender has transferred to
+/// the receiver while averaging their estimates.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Average<'a> {
     /// The averaging period that this exchange belongs to.
     pub period: u64,
     /// Name of the aggregate.
     pub name: &'a str,
-    /// In a request, how many of the receiver's transfers the sender has applied. In a response, how many transfers the
-    /// cumulative amount includes.
+    /// Counts the transfers (averaging steps) between the two members. In a request, this is how many of the receiver's
+    /// transfers the sender has applied. In a response, it is how many the cumulative amount includes.
     pub version: u32,
     /// The highest and lowest values seen so far.
     pub extremes: Extremes,
-    /// The estimate or the cumulative amount.
+    /// In a request, the sender's estimate. In a response, the cumulative amount transferred to the receiver.
     pub sums: Sums,
 }
 

@@ -126,8 +126,9 @@ impl<'a> Section<'a> {
 pub struct ShortId(pub u32);
 
 impl ShortId {
-    /// Computes a message's short id. The origin's short name is shifted into the upper 32 bits, XORed with the
-    /// sequence number and mixed with the MurmurHash3 finalizer. The id is the lower 32 bits of the result.
+    /// Computes a message's short id. The origin's short name (a 32-bit hash of its identity) is shifted into the upper
+    /// 32 bits, XORed with the sequence number and mixed with the MurmurHash3 finalizer. The id is the lower 32 bits of
+    /// the result.
     pub fn of(origin: u32, sequence: u64) -> Self {
         let mut mixed = u64::from(origin) << 32 ^ sequence;
         mixed = (mixed ^ mixed >> 33).wrapping_mul(0xff51_afd7_ed55_8ccd);
@@ -153,7 +154,8 @@ impl Item<'_> for ShortId {
 pub struct Rumour {
     /// The message's short id.
     pub message: ShortId,
-    /// The counter, which starts at 1. It is 0 during the final rounds in which the sender gossips the message.
+    /// The message's counter in the median-counter algorithm, which starts at 1. It is 0 during the final rounds in
+    /// which the sender gossips the message.
     pub counter: u8,
     /// The message's age in rounds, saturating at 255.
     pub age: u8,
@@ -171,7 +173,7 @@ impl Item<'_> for Rumour {
     }
 }
 
-/// The range of an origin's messages that the sender has cached.
+/// The range of one publisher's messages that the sender has cached.
 ///
 /// Encoding: id, generation (varint), `first` (varint), `last - first` (varint).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -200,7 +202,7 @@ impl Item<'_> for Announcement {
     }
 }
 
-/// A request for messages from one origin.
+/// A request for messages from one publisher.
 ///
 /// Encoding: id, generation (varint), `first` (varint), `more` (8 bytes). No requested sequence number may exceed
 /// 2^64 - 1.

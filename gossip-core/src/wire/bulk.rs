@@ -9,7 +9,7 @@ use super::broadcast::ShortId;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 use super::{ClusterKey, Writer, tag};
 
-/// Maximum number of parts in a body.
+/// Maximum number of parts into which a large payload can be split.
 pub const MAX_PARTS: u32 = 1 << 20;
 
 /// A decoded section of the bulk transfer protocol.
@@ -169,7 +169,7 @@ fn ranges<'a>(runs: List<'a, Run>) -> impl Iterator<Item = Range<u32>> + use<'a>
     })
 }
 
-/// Advertises which parts of a body the sender has.
+/// Advertises which parts of a large payload the sender has.
 ///
 /// Encoding: the message's short id (4 bytes), followed by either 0 and a list of runs, or 1, the first part number
 /// (varint, a multiple of 8) and a bitmap. An empty list of runs means that the sender has no parts and will not fetch
@@ -211,7 +211,7 @@ impl<'a> Have<'a> {
         runs.into_iter().flatten().chain(bits.into_iter().flatten())
     }
 
-    /// Whether the sender has no parts of the body.
+    /// Whether the sender has no parts of the payload.
     pub fn is_nothing(&self) -> bool {
         matches!(self.held, Held::Runs(runs) if runs.iter().next().is_none())
     }
@@ -248,7 +248,8 @@ impl<'a> Item<'a> for Have<'a> {
     }
 }
 
-/// A request for parts. Encoding: the message's short id (4 bytes), then a list of runs.
+/// A request for parts of a large payload. Encoding: the message's short id (4 bytes), then a list of runs (ranges of
+/// part numbers).
 #[derive(Clone, Copy, Debug)]
 pub struct Get<'a> {
     /// The message's short id.
@@ -275,7 +276,7 @@ impl<'a> Item<'a> for Get<'a> {
     }
 }
 
-/// One part of a body.
+/// One part of a large payload.
 ///
 /// Encoding: the message's short id (4 bytes), part number (varint), send time (2 bytes), and the data, which extends
 /// to the end of the section.

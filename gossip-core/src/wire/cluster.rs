@@ -26,8 +26,8 @@ impl ClusterKey {
         Self(SipHasher13::new_with_key(&hasher.finish128().as_bytes()))
     }
 
-    /// Returns a packet's checksum: the low 32 bits of the hash of `P`, the first byte, and everything after the
-    /// checksum field.
+    /// Returns a packet's checksum: the low 32 bits of the hash of the byte `P`, the packet's first byte, and
+    /// everything after the checksum field.
     pub fn checksum(&self, packet: &[u8]) -> u32 {
         if let Some(to) = packet.len().checked_sub(3).filter(|len| *len <= SHORT) {
             // Most short packets are probes, and a single call hashes them in half the time.
@@ -42,7 +42,7 @@ impl ClusterKey {
         hasher.finish() as u32
     }
 
-    /// Returns the checksum of a payload that is sent in parts: the hash of `B` and the payload.
+    /// Returns the checksum of a payload that is sent in parts: the hash of the byte `B` and the payload.
     pub fn body(&self, payload: &[u8]) -> u64 {
         let mut hasher = self.0;
         hasher.write(b"B");
@@ -50,7 +50,7 @@ impl ClusterKey {
         hasher.finish()
     }
 
-    /// Returns a topic's hash: the low 32 bits of the hash of `W` and the topic.
+    /// Returns a topic's hash: the low 32 bits of the hash of the byte `W` and the topic.
     pub fn topic(&self, topic: &[u8]) -> TopicHash {
         let mut hasher = self.0;
         hasher.write(b"W");
@@ -58,36 +58,38 @@ impl ClusterKey {
         TopicHash(hasher.finish() as u32)
     }
 
-    /// Returns a member's short name: the low 32 bits of the hash of `S`, its id and its generation.
+    /// Returns a member's short name, which replaces its full identity in packets: the low 32 bits of the hash of the
+    /// byte `S`, its id and its generation.
     pub fn short(&self, sender: Identity) -> u32 {
         self.hash::<25>(b'S', sender.id, &[sender.generation]) as u32
     }
 
-    /// Returns an id's position in the member table: the high 32 bits of the hash of `T` and the id. The top bits of
-    /// the position select the bucket.
+    /// Returns an id's position in the member table: the high 32 bits of the hash of the byte `T` and the id. The top
+    /// bits of the position select the bucket in a table digest.
     pub fn position(&self, id: NodeId) -> u32 {
         (self.hash::<17>(b'T', id, &[]) >> 32) as u32
     }
 
-    /// Returns a live member's contribution to the table fingerprint: the hash of `M`, id, generation and incarnation.
+    /// Returns a live member's contribution to the member table's fingerprint: the hash of the byte `M`, id, generation
+    /// and incarnation.
     pub fn member(&self, member: Identity, incarnation: u64) -> u64 {
         self.hash::<33>(b'M', member.id, &[member.generation, incarnation])
     }
 
-    /// Returns the contribution of a range of a writer's versions to the fingerprint of a causal context: the hash of
-    /// `V`, id, generation, and the range's first and last counter.
+    /// Hashes a range of one writer's versions, for the fingerprint of a causal context (the set of versions seen). The
+    /// input is the byte `V`, id, generation, and the range's first and last counter.
     pub fn run(&self, writer: Identity, first: u64, last: u64) -> u64 {
         self.hash::<41>(b'V', writer.id, &[writer.generation, first, last])
     }
 
-    /// Returns a write's contribution to the fingerprint of the key-value entries: the hash of `E`, the writer's id and
-    /// generation, and the counter.
+    /// Returns a write's contribution to the fingerprint of the key-value entries: the hash of the byte `E`, the
+    /// writer's id and generation, and the counter.
     pub fn head(&self, writer: Identity, counter: u64) -> u64 {
         self.hash::<33>(b'E', writer.id, &[writer.generation, counter])
     }
 
-    /// Returns the hash key for set reconciliation between key-value stores. Its halves are the hashes of `I`, an
-    /// all-zero id, and the number 1 or 2 respectively.
+    /// Returns the hash key for set reconciliation between key-value stores. Each half is the hash of the byte `I`, an
+    /// all-zero id, and a number: 1 for the first half and 2 for the second.
     #[cfg(feature = "kv")]
     pub(crate) fn index(&self) -> [u8; 16] {
         let half = |number| self.hash::<25>(b'I', NodeId::from_bytes([0; 16]), &[number]).to_be_bytes();

@@ -81,12 +81,12 @@ fn invalid(error: varint::Invalid) -> DecodeError {
 pub struct Reader<'a> {
     rest: Cursor<'a>,
     ids: Ids<'a>,
-    /// The highest id reference seen so far, or [`VALIDATED`] if the packet has already been validated. New references
-    /// must be consecutive.
+    /// The highest index into the packet's id list seen so far, or [`VALIDATED`] if the packet has already been
+    /// validated. Each new reference must be the next index.
     referred: u64,
 }
 
-/// A sentinel that exceeds the number of references in any packet.
+/// The value of `Reader::referred` for a validated packet. It exceeds the number of id references in any packet.
 const VALIDATED: u64 = u64::MAX;
 
 impl<'a> Reader<'a> {
@@ -190,7 +190,8 @@ impl<'a> Reader<'a> {
         self.array().map(NodeId::from_bytes)
     }
 
-    /// Reads an id reference and resolves it. Ids must first be referenced in the order in which they are listed.
+    /// Reads an index into the packet's id list, and returns that id. Ids must first be referenced in the order in
+    /// which they are listed.
     #[inline]
     pub(super) fn id(&mut self) -> Result<NodeId, DecodeError> {
         let reference = self.varint()?;

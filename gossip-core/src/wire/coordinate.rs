@@ -11,7 +11,8 @@ use super::writer::Writer;
 pub struct Coordinate {
     /// The position on each axis, in units of 16 µs.
     pub position: [i16; 3],
-    /// The square root of the height. The height is in units of 8 µs, and is added to each of the sender's round trips.
+    /// The square root of the Vivaldi height: a latency, in units of 8 µs, that is added to each of the sender's round
+    /// trips.
     pub height: u8,
     /// The sender's estimate of its relative error, in units of 1/255. A value of 0 is treated as 1.
     pub error: u8,

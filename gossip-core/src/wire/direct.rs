@@ -57,7 +57,8 @@ pub struct Message<'a> {
     pub to: u32,
     /// The destination port, which selects the receiver's inbox.
     pub port: u8,
-    /// The sequence number, counted per sender generation and receiver. Numbers may be skipped.
+    /// The sequence number. The sender keeps a separate counter for each receiver in each of its own generations, and
+    /// may skip numbers.
     pub sequence: u64,
     /// The application's payload.
     pub payload: &'a [u8],

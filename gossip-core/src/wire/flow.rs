@@ -12,7 +12,7 @@ pub const MAX_WANTED_BYTES: usize = 128;
 pub struct Question {
     /// A token that the report echoes.
     pub token: u64,
-    /// The receiver has yet to confirm the messages after this sequence number, which it is expected to receive.
+    /// The publisher expects the receiver to get and confirm the messages after this sequence number.
     pub confirmed: u64,
     /// The publisher still retains the messages after this sequence number, in case the receiver needs them.
     pub released: u64,
@@ -28,9 +28,9 @@ pub struct Report<'a> {
     pub token: u64,
     /// The reporting member no longer needs the publisher to retain messages up to this sequence number.
     pub received: u64,
-    /// The backlog of the sender's slowest reader, in messages from all origins.
+    /// The backlog of the reporting member's slowest subscriber, in messages from all publishers.
     pub unread: u64,
-    /// Total number of messages, from all origins, that the sender's readers have missed.
+    /// Total number of messages, from all publishers, that the reporting member's subscribers have missed.
     pub dropped: u64,
     /// Bit `i % 8` of byte `i / 8` requests the message `received + 1 + i`.
     pub wanted: &'a [u8],

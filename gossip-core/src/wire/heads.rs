@@ -5,10 +5,12 @@ use super::Writer;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 use crate::identity::Identity;
 
-/// Number of buckets in a digest. The origin's short name determines a head's bucket.
+/// Number of buckets in a digest. Each publisher's sequence range goes into the bucket selected by the hash of its
+/// identity (its short name).
 pub(crate) const BUCKETS: usize = 32;
 
-/// The range of application messages published by one generation of an origin. See [`tag::HEADS`](super::tag::HEADS).
+/// The range of application messages that one generation of a member has published. See
+/// [`tag::HEADS`](super::tag::HEADS).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Head {
@@ -60,9 +62,9 @@ impl Item<'_> for Head {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Digest {
-    /// A single hash over all heads.
+    /// A single hash over the sequence ranges of all publishers.
     Fingerprint(u32),
-    /// One hash per bucket. The receiver responds with its heads in the buckets that differ.
+    /// One hash per bucket of publishers. The receiver responds with its sequence ranges for the buckets that differ.
     Buckets([u32; BUCKETS]),
 }
 

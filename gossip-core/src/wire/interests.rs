@@ -7,7 +7,7 @@
 use super::Writer;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 
-/// Maximum number of topics in a list. A member that needs more receives all topics.
+/// Maximum number of topics in an advertised subscription list. A member that needs more receives all topics.
 pub const MAX_INTERESTS: usize = 64;
 
 /// Flag: a topic list follows. Otherwise the sender wants all topics.
@@ -30,13 +30,15 @@ impl Item<'_> for TopicHash {
     }
 }
 
-/// The topics wanted on the sender's side of a link, or in the response to a request.
+/// The topics that the sender wants to receive, either over an overlay link (for itself and the members downstream of
+/// it) or in the response to a request.
 ///
 /// Encoding: flags (1 byte: 1 a topic list follows, 2 applies to the response to this packet). With flag 1, up to
 /// [`MAX_INTERESTS`] [`TopicHash`]es follow in ascending order.
 #[derive(Clone, Copy, Debug)]
 pub struct Interests<'a> {
-    /// If true, the topics filter only the response to this packet. Otherwise they apply to the link.
+    /// If true, the topics filter only the response to this packet. Otherwise they filter the messages sent over the
+    /// overlay link.
     pub of_answer: bool,
     /// The topics, or `None` for all.
     pub topics: Option<List<'a, TopicHash>>,

@@ -105,7 +105,7 @@ impl<'a> Section<'a> {
 /// bytes), state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
-    /// The writer's id and life.
+    /// The writer's id and life (its generation plus 16 random bits).
     pub writer: Identity,
     /// The writer's counter for this write.
     pub counter: u64,
@@ -122,21 +122,21 @@ pub struct Entry<'a> {
 /// The state of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State<'a> {
-    /// Flags 0: the write set a register, and every earlier write to the key that the receiver may know came from the
-    /// same writer. Encoding: timestamp (8 bytes), value (length-prefixed).
+    /// The write set a plain value (flag bits 4 and 8 are clear). Every earlier write to the key that the receiver may
+    /// know came from the same writer. Encoding: timestamp (8 bytes), value (length-prefixed).
     Value {
         /// The write's hybrid logical clock timestamp: Unix milliseconds (48 bits), then a counter (16 bits).
         stamp: u64,
         /// The value.
         value: &'a [u8],
     },
-    /// Flags 4: the write deleted the key. As with flags 0, all earlier writes came from the same writer.
+    /// The write deleted the key (flag 4). As with `Value`, all earlier writes came from the same writer.
     Deleted,
-    /// Flags 8: the sender has seen the write, but it no longer has any effect, and neither do the same writer's
-    /// earlier writes.
+    /// The sender has seen the write, but it no longer has any effect, and neither do the same writer's earlier writes
+    /// (flag 8).
     Gone,
-    /// Flags 12: the key's full state or a delta, length-prefixed, which includes the write. The bytes are not
-    /// validated.
+    /// The key's full state or a delta, which includes the write (flags 4 and 8). The bytes are length-prefixed and are
+    /// not validated.
     Full(&'a [u8]),
 }
 
@@ -216,7 +216,7 @@ pub struct Part<'a> {
     pub sum: u64,
     /// The zero-based part number.
     pub number: usize,
-    /// The part's data. It is empty if the section only announces the state.
+    /// The part's data. It is empty if the section only announces that this state is available to fetch.
     pub bytes: &'a [u8],
 }
 
@@ -278,11 +278,11 @@ impl<'a> Item<'a> for Fetch {
 /// life.
 #[derive(Clone, Copy, Debug)]
 pub struct ContextPage<'a> {
-    /// The fingerprints of the versions that the sender has seen, and of its entries.
+    /// Two hashes of the sender's store: one over the versions that it has seen, and one over its entries.
     pub fingerprints: (u64, u64),
-    /// The exclusive lower bound of the range, or `None` if it starts with the first writer.
+    /// The writer after which this page starts, or `None` if it starts with the first writer.
     pub after: Option<Identity>,
-    /// If true, the range ends at the last listed writer. Otherwise it has no upper bound.
+    /// If true, this page covers writers only up to the last one listed. Otherwise it covers all remaining writers.
     pub cut: bool,
     /// Whether this page is a reply, sent because the receiver's page listed writes that the sender is missing. The
     /// receiver does not send another page in return.
@@ -342,7 +342,7 @@ impl<'a> ContextPage<'a> {
     }
 }
 
-/// The set of counters that a member has seen from one writer.
+/// The writes that a member has seen from one writer, as a set of that writer's counters.
 ///
 /// Encoding: id, life (varint), `through` (varint), and a length-prefixed list of additional ranges. Each range is two
 /// varints: the length of the preceding gap minus one, and its own length minus one.

@@ -169,7 +169,7 @@ impl<P: Peer> Item<'_> for Join<P> {
 /// The response that accepts a join request. Both fields are varints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Welcome {
-    /// Number of live members that the contact knows, including itself and the joiner.
+    /// Number of live members that the contact (seed node) knows, including itself and the joiner.
     pub live: u64,
     /// The joiner's generation in the contact's member table. If it is higher than the joiner's current generation, it
     /// was left by an earlier process with the same id.
@@ -261,7 +261,7 @@ impl<P: Peer> Item<'_> for Record<P> {
 /// Encoding: short name (4 bytes, [`super::ClusterKey::short`]), incarnation (varint).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// The member's short name.
+    /// The member's short name: a 4-byte hash of its id and generation.
     pub name: u32,
     /// The incarnation in which the member is alive.
     pub incarnation: u64,
@@ -332,9 +332,9 @@ impl<'a> TableDigest<'a> {
 pub struct TablePage<'a, P> {
     /// Whether the receiver should respond with its records that are newer than those in the page, or missing from it.
     pub answer: bool,
-    /// The first position of the range.
+    /// The start of the range of id hashes (positions) that this page covers.
     pub first: u32,
-    /// The last position of the range, inclusive.
+    /// The end of the range of id hashes, inclusive.
     pub last: u32,
     /// The live members in the range.
     pub records: List<'a, Record<P>>,

@@ -36,7 +36,7 @@ const CLASS: u8 = 0x03;
 const ORDERED: u8 = 0x04;
 /// Flag: the payload is sent separately in parts.
 const IN_PARTS: u8 = 0x08;
-/// Flag: the message has been withdrawn and must not be delivered.
+/// Flag: the message has expired, been replaced or been cancelled, and must not be delivered.
 const WITHDRAWN: u8 = 0x10;
 /// Flag combination: the content is omitted.
 const LEFT_OUT: u8 = WITHDRAWN | IN_PARTS;
@@ -51,7 +51,7 @@ const AGED: u8 = 0x80;
 pub const MAX_TOPIC: usize = 255;
 /// Maximum length of a message's key in bytes.
 pub const MAX_MESSAGE_KEY: usize = 64;
-/// Maximum number of messages from other origins that a message can depend on.
+/// Maximum number of messages from other publishers that an ordered message can depend on.
 pub const MAX_AFTER: usize = 8;
 
 /// A broadcast message.
@@ -85,8 +85,8 @@ pub enum Body<'a> {
     /// The message has no content (flag 16), because it has expired, been replaced or been cancelled, or because it
     /// cancels another message.
     Withdrawn {
-        /// This message's sequence number minus that of the message that it cancels, or 0 if it cancels none. It is
-        /// encoded as a varint, and is less than this message's sequence number.
+        /// Identifies the message that this one cancels, as an offset back from this message's sequence number, or 0 if
+        /// it cancels none. It is encoded as a varint, and is less than the sequence number.
         back: u64,
     },
     /// The content is omitted (flags 16 and 8), because the receiver does not appear to subscribe to the topic. The
@@ -127,7 +127,7 @@ pub struct Content<'a> {
 pub struct Order<'a> {
     /// This message's sequence number minus that of the origin's previous ordered message, or 0 if there is none.
     pub previous: u64,
-    /// Short ids of other messages, 4 bytes each, at most [`MAX_AFTER`].
+    /// The messages from other publishers that this one depends on, as at most [`MAX_AFTER`] short ids of 4 bytes each.
     pub after: &'a [u8],
 }
 

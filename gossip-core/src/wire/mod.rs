@@ -109,7 +109,8 @@ pub mod tag {
     pub const COOKIE: u8 = 6;
     /// Accepts a join request, with the number of live members and the joiner's generation.
     pub const WELCOME: u8 = 7;
-    /// Asks for the receiver's full identity, because the sender cannot resolve its short name. The body is empty.
+    /// Asks for the receiver's full identity, because the sender cannot resolve the receiver's short name (identity
+    /// hash). The body is empty.
     pub const WHO_ARE_YOU: u8 = 8;
     /// Gossiped membership updates: [`super::membership::Record`]s.
     pub const UPDATES: u8 = 9;
@@ -140,7 +141,8 @@ pub mod tag {
     pub const PUSH: u8 = 21;
     /// Acknowledges pushed messages: a list of [`ShortId`](super::broadcast::ShortId).
     pub const PUSH_ACK: u8 = 22;
-    /// Like `PUSH_ACK`, but for duplicates that arrived over a link outside the sender's tree.
+    /// Like `PUSH_ACK`, but reports that the messages were duplicates and that this link is not in the sender's
+    /// broadcast tree.
     pub const PRUNE: u8 = 23;
     /// Announces messages over a link: a list of [`ShortId`](super::broadcast::ShortId).
     pub const IHAVE: u8 = 24;
@@ -148,8 +150,8 @@ pub mod tag {
     pub const GRAFT: u8 = 25;
     /// Like `IHAVE`, but requires a response: `PUSH_ACK` or `GRAFT`.
     pub const ASK: u8 = 26;
-    /// Like `GRAFT`, but used when the sender cannot resolve the short name of a message's origin. The response is
-    /// `MESSAGES`.
+    /// Like `GRAFT`, but used when the sender cannot resolve the short name (identity hash) of a message's publisher.
+    /// The response is `MESSAGES`, which carries full identities.
     pub const GRAFT_NAMED: u8 = 27;
     /// A 4-byte fingerprint of the sender's cached messages: the XOR of their short ids. It is piggybacked on probes.
     pub const MESSAGE_FINGERPRINT: u8 = 28;
@@ -192,25 +194,26 @@ pub mod tag {
     pub const AVERAGE_ANSWER: u8 = 58;
     /// An empty marker that precedes `KV_SUMMARY` while the sender is joining and may not have the cluster's keys yet.
     pub const KV_JOINING: u8 = 59;
-    /// An empty marker that precedes `KV_SUMMARY` while the sender has seen writes that it cannot prove were
-    /// superseded.
+    /// An empty marker that precedes `KV_SUMMARY` while the sender has an expired entry, or has seen a write that it
+    /// does not hold and cannot prove was superseded.
     pub const KV_DOUBTING: u8 = 60;
     /// A query before garbage collection, or its response: [`super::kv::inquiry::Inquiry`].
     pub const KV_INQUIRY: u8 = 61;
-    /// The short ids of the large payloads (bodies) that the sender wants. The response is `BODY_HAVE`, which is resent
-    /// for a while as more parts arrive.
+    /// The short ids of the large payloads that the sender wants. The response is `BODY_HAVE`, which is resent for a
+    /// while as more parts arrive.
     pub const BODY_WANT: u8 = 40;
-    /// Parts of a body that the sender has: [`super::bulk::Have`].
+    /// Lists the parts of a large payload that the sender has: [`super::bulk::Have`].
     pub const BODY_HAVE: u8 = 41;
-    /// Requests parts of a body: [`super::bulk::Get`].
+    /// Requests parts of a large payload: [`super::bulk::Get`].
     pub const BODY_GET: u8 = 42;
-    /// A part of a body: [`super::bulk::Part`].
+    /// One part of a large payload: [`super::bulk::Part`].
     pub const BODY_PART: u8 = 43;
-    /// Confirms the receipt of bodies to a neighbour, or requests such a confirmation: a kind (1 byte), then short ids.
+    /// Confirms the receipt of large payloads to a neighbour, or requests such a confirmation: a kind (1 byte), then
+    /// short ids.
     pub const BODY_STATUS: u8 = 44;
-    /// Requests ranges of parts from a neighbour, which responds with `BODY_SPAN`s over the stream lane.
+    /// Requests parts of a large payload from a neighbour, which responds with `BODY_SPAN`s over the stream transport.
     pub const BODY_ORDER: u8 = 45;
-    /// Consecutive parts of a body, or the rejection of a `BODY_ORDER`.
+    /// Consecutive parts of a large payload, or the rejection of a `BODY_ORDER`.
     pub const BODY_SPAN: u8 = 46;
     /// Reports that a direct message has arrived and is waiting for a disk write: [`super::direct::Held`].
     pub const DIRECT_HELD: u8 = 47;
@@ -231,11 +234,11 @@ pub mod tag {
     pub const SEEN_AT: u8 = 68;
     /// Zero bytes that pad a ping to the maximum datagram size.
     pub const PADDING: u8 = 69;
-    /// The first byte of the key id of the highest entry in the sender's keyring, or 0 for `unsealed`. It is included
-    /// in packets that use a different entry.
+    /// Announces the sender's preferred key, in packets that use another one. The body is the first byte of the id of
+    /// the first key in the sender's keyring, or 0 if that entry is `unsealed` (plaintext).
     pub const KEY: u8 = 70;
-    /// The highest packet number (8 bytes) that the sender has received in a sealed packet from the receiver. It
-    /// accompanies WHO_ARE_YOU.
+    /// The highest packet number (8 bytes) that the sender has received in an encrypted packet from the receiver, which
+    /// then skips past that number. It accompanies `WHO_ARE_YOU`.
     pub const SEEN: u8 = 71;
     /// The signatures of this packet's records and profiles, in reverse order. The section is read backwards: each item
     /// ends with a signature count (1 byte, 0 to 2, plus 4 if there is a certificate). The signatures and any
@@ -256,17 +259,17 @@ pub mod tag {
     /// The gossip counters of the messages in this packet: [`super::broadcast::Rumour`]s. An empty list requests the
     /// receiver's rumours.
     pub const RUMOURS: u8 = 96;
-    /// The topics wanted on the sender's side of a link, or in the response to this packet:
+    /// The topics that the sender wants to receive over an overlay link, or in the response to this packet:
     /// [`Interests`](super::broadcast::Interests).
     pub const INTERESTS: u8 = 97;
-    /// Asks how many of the sender's messages the receiver has.
+    /// A publisher's flow control query, which asks how many of its messages the receiver has.
     pub const FLOW_QUESTION: u8 = 98;
     /// The response to `FLOW_QUESTION`, which may also request missing messages.
     pub const FLOW_REPORT: u8 = 99;
-    /// A digest of the sequence number ranges (heads) that the sender knows: a single hash, or one per bucket. The
-    /// response to per-bucket hashes is `HEADS`.
+    /// A digest of each publisher's range of sequence numbers, as known to the sender: a single hash, or one per
+    /// bucket. The response to per-bucket hashes is `HEADS`.
     pub const HEAD_DIGEST: u8 = 100;
-    /// The first and last sequence numbers of a set of origins.
+    /// The first and last known sequence numbers of each listed publisher, used to detect lost messages.
     pub const HEADS: u8 = 101;
     /// Precedes a `MESSAGE_COMPARE`, and selects which page of the receiver's digest is returned in response.
     pub const MESSAGE_CURSOR: u8 = 102;

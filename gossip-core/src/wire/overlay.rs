@@ -72,11 +72,12 @@ pub struct Advert {
     pub parent: bool,
     /// Whether the receiver is the sender's child.
     pub child: bool,
-    /// Whether a member in the sender's subtree is waiting for the root to start a new round.
+    /// Whether a member in the sender's subtree is waiting for the root to start a new round, in which members may
+    /// choose new parents.
     pub hurry: bool,
-    /// The root's short name.
+    /// The root's short name: a 4-byte hash of its id and generation.
     pub root: u32,
-    /// The root's round number, modulo 2^16.
+    /// The root's round number, modulo 2^16. Like the sequence numbers of Babel and DSDV, it keeps routes loop-free.
     pub round: u16,
     /// The distance to the root in units of 64 microseconds, or `None` if the sender has no route.
     pub distance: Option<u32>,

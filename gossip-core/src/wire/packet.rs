@@ -140,14 +140,15 @@ impl<'a> Packet<'a> {
             }
             reader = body.over(reader.rest());
         }
-        // Id references in unknown sections cannot be counted.
+        // Every listed id must be referenced. Skip this check if there are unknown sections, whose references cannot be
+        // counted.
         if !unknown && referred != ids.len() {
             return Err(DecodeError::IdReference);
         }
         Ok(())
     }
 
-    /// Whether the sender accepts frames over a stream lane.
+    /// Whether the sender accepts frames (packets larger than a datagram) over a stream transport.
     pub fn takes_frames(&self) -> bool {
         self.takes_frames
     }

@@ -15,8 +15,8 @@ pub struct Ping {
 }
 
 impl Ping {
-    /// The `promise` of a sender that receives no packets at all, or considers the receiver down. Such a ping is no
-    /// evidence of two-way connectivity.
+    /// A special value of `promise`: the sender receives no packets at all, or considers the receiver down. Such a ping
+    /// is no evidence of two-way connectivity.
     pub const DEAF: u16 = u16::MAX;
 }
 

@@ -8,11 +8,12 @@ use crate::peer::Peer;
 /// A packet or fragment encapsulated in [`super::tag::RELAY`] or [`super::tag::RELAYED`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Carried<'a> {
-    /// The short name of the final destination in RELAY, or of the original sender in RELAYED.
+    /// The short name (identity hash) of the final destination in a `RELAY` section, or of the original sender in a
+    /// `RELAYED` section.
     pub other: u32,
-    /// The lane that the inner packet was built for.
+    /// Whether the inner packet was encoded as a datagram or for a stream.
     pub lane: Lane,
-    /// Whether each hop should prefer datagrams, because frames have been lost on this route.
+    /// Whether each hop should prefer datagrams, because stream packets have been lost on this route.
     pub avoids_streams: bool,
     /// The fragment header, or `None` if `bytes` is a complete packet.
     pub piece: Option<Piece>,

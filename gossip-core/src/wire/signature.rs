@@ -18,7 +18,7 @@ pub struct Signature {
 /// The signatures of one record. Its *subject* is the member that it describes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Signatures {
-    /// The subject's own signature.
+    /// The signature of the member that the record describes (its subject).
     pub subject: Option<Signature>,
     /// The signature of the member that declared the subject down or left.
     pub verdict: Option<Signature>,

@@ -9,15 +9,16 @@ use super::{Writer, tag};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Status {
-    /// The sender supports confirmations. No ids follow.
+    /// Announces that the sender can confirm the receipt of large payloads. No ids follow.
     Confirms,
-    /// The sender supports confirmations and `BODY_ORDER` requests. No ids follow.
+    /// Like `Confirms`, and the sender also serves `BODY_ORDER` requests. No ids follow.
     Supplies,
-    /// The sender is waiting for these bodies to be confirmed.
+    /// Asks the receiver to confirm that it has the listed payloads.
     Question,
-    /// The receiver no longer needs to retain these bodies for the sender or the members downstream of it.
+    /// Confirms the listed payloads: the receiver no longer needs to retain them for the sender or the members
+    /// downstream of it.
     Confirmed,
-    /// The sender has these bodies, but does not know whether all members downstream of it have them too.
+    /// The sender has the listed payloads, but does not know whether all members downstream of it have them too.
     Doubtful,
 }
 
@@ -37,7 +38,8 @@ impl Status {
     }
 }
 
-/// A request for consecutive parts. Encoding: the message's short id (4 bytes), `first` (varint), `count` (varint).
+/// A request for consecutive parts of a large payload. Encoding: the message's short id (4 bytes), `first` (varint),
+/// `count` (varint).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Order {
     /// The message's short id.
@@ -60,7 +62,7 @@ impl Item<'_> for Order {
     }
 }
 
-/// Consecutive parts of a body. An empty span rejects the remainder of the request, starting at this part.
+/// Consecutive parts of a large payload. A span without data rejects the remainder of the request, starting at `first`.
 ///
 /// Encoding: the message's short id (4 bytes), `first` (varint), and the data, which extends to the end of the section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use crate::error::PacketError;
 use crate::identity::{Identity, NodeId};
 
 const SENDER: Identity = Identity::new(NodeId::from_bytes([7; 16]), 1);
-/// Length of the header with this sender.
+/// Length in bytes of the header of the packets in these tests.
 const HEADER: usize = 22;
 /// An unassigned section tag.
 const NONE: u8 = 250;
@@ -39,7 +39,7 @@ fn decoded(tag: u8, body: &[u8]) -> Result<(), PacketError> {
     Packet::decode::<u64>(&ClusterKey::new(""), &packet).map(|_| ())
 }
 
-/// Writes as many items as fit. Each uses space in the section, the id list and the signatures.
+/// Fills a packet with as many items as fit. Each item uses space in the section, the id list and the signatures.
 fn items(size: usize, count: u8) -> (usize, Vec<u8>) {
     let (mut numbers, mut written) = (1..=count, 0);
     let packet = packet(size, |w| {

@@ -15,7 +15,7 @@ pub struct Writer<'b> {
     buf: &'b mut [u8],
     at: usize,
     limit: usize,
-    /// Preferred maximum length. Only the first item may exceed it.
+    /// The preferred maximum length of the packet. Only the packet's first item may exceed it.
     soft_limit: usize,
     /// Whether any section or item has been written.
     has_content: bool,
@@ -65,8 +65,8 @@ impl<'b> Writer<'b> {
         Ok(writer)
     }
 
-    /// Starts a packet that will be encrypted. With the full-sender flag, `header` is followed by the upper half of the
-    /// packet number and the sender's identity.
+    /// Starts a packet that will be encrypted. If the header's flags announce the sender's full identity, `header` is
+    /// followed by the upper half of the packet number and that identity.
     #[cfg(feature = "sealed")]
     pub(crate) fn sealed(
         buf: &'b mut [u8],
@@ -224,7 +224,7 @@ impl<'b> Writer<'b> {
     /// Writes the signatures and the id list, and returns the packet's length so far.
     pub(crate) fn finish_ids(&mut self) -> usize {
         self.soft_limit = usize::MAX;
-        // Release the space that was reserved for these two sections.
+        // Release the space that was reserved for the signatures and the id list.
         self.reserved = 0;
         let signatures_len = core::mem::take(&mut self.signatures_len);
         if signatures_len > 0 {

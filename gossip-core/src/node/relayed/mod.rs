@@ -25,9 +25,9 @@ use crate::wire::{Packet, tag};
 pub(super) enum Origin {
     /// The packet may be a replay.
     Old,
-    /// The packet is not encrypted.
+    /// The packet is not encrypted, so nothing verifies its sender.
     Claimed,
-    /// Any member could have forged the packet.
+    /// The packet is encrypted with the cluster's shared key, so any member could have forged it.
     Shared,
     Proved,
 }
@@ -54,11 +54,11 @@ pub(super) struct Received<'a, P> {
 
 /// What to do with a packet after the relay layer has inspected it.
 pub(super) enum Disposition<P> {
-    /// The relay layer has handled it, and the protocols do not see it.
+    /// The relay layer has handled the packet, and the protocols do not see it.
     Consumed,
-    /// The protocols handle it.
+    /// The protocols handle the packet, with its source address unchanged.
     Unchanged,
-    /// The protocols handle it as if it came from this address.
+    /// The protocols handle the packet as if it came from this address.
     From(P),
 }
 
@@ -138,8 +138,8 @@ impl<P: Peer> Node<P> {
         let Received { packet, len, from, lane, relay, row, origin } = *received;
         let cx = &mut self.shared.cx(now);
         if packet.find(tag::JOIN).or_else(|| packet.find(tag::COOKIE)).is_some() {
-            // A join request may have been sent on both lanes. The handshake continues on the lane on which the first
-            // cookie (address challenge) arrives.
+            // A join request may have been sent both as a datagram and over a stream. The handshake continues on
+            // whichever transport delivers the first cookie (address challenge).
             let is_repeated = packet.find(tag::COOKIE).is_some() && !self.membership.awaits_cookie(from);
             match lane {
                 _ if relay.is_some() || is_repeated => {}
@@ -187,7 +187,8 @@ impl<P: Peer> Node<P> {
                 let is_frame_in_pieces =
                     lane == Lane::Datagram && carried.as_ref().is_some_and(|it| it.lane == Lane::Stream);
                 if is_frame_in_pieces && cx.config.transport.stream.is_some() {
-                    // The sender may be unable to connect to this node, even though this node can connect to it.
+                    // A stream packet arrived split into datagrams, so the sender may be unable to connect to this
+                    // node. Test whether this node can connect to the sender instead.
                     self.relay.record_frame_detour(cx, row);
                 }
                 self.handle_wrapped(now, row, tag, carried);
@@ -215,7 +216,8 @@ impl<P: Peer> Node<P> {
         Disposition::Consumed
     }
 
-    /// Forwards a packet for another member, or stores one for this node until [`Self::deliver`] runs.
+    /// Handles an encapsulated packet: forwards it if it is for another member, or stores it until [`Self::deliver`]
+    /// runs if it is for this node.
     fn handle_wrapped(&mut self, now: Instant, hop: MemberIndex, tag: u8, carried: Option<Carried<'_>>) {
         let is_transport_full = self.is_transport_full();
         let cx = &mut self.shared.cx(now);

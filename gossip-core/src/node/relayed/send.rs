@@ -15,7 +15,8 @@ use crate::time::Instant;
 use crate::wire::relay::{Carried, Piece};
 use crate::wire::{NoSpace, Sender, Writer, tag};
 
-/// Maximum overhead in bytes of wrapping a whole packet. Wrapping a fragment adds `PIECE_ENVELOPE` instead.
+/// Maximum overhead in bytes of encapsulating a whole packet for a relay. For a fragment, the overhead is
+/// `PIECE_ENVELOPE` instead.
 pub(in crate::node) const ENVELOPE: usize = 40;
 const PIECE_ENVELOPE: usize = ENVELOPE + 8;
 
@@ -24,7 +25,8 @@ const PIECE_ENVELOPE: usize = ENVELOPE + 8;
 pub(in crate::node) struct Detour<P> {
     row: Option<MemberIndex>,
     pub(in crate::node) next_hop: NextHop<P>,
-    /// The body of the packet's `VIA` section, if it needs one.
+    /// The body of the packet's `VIA` section, if it needs one. That section tells the receiver that this node is
+    /// unreachable at its advertised address, and names its best relay.
     pub(in crate::node) via: Option<u32>,
 }
 
@@ -86,7 +88,7 @@ impl<P: Peer> Node<P> {
         );
     }
 
-    /// Wraps a packet for `hop` and queues it, fragmenting it if necessary.
+    /// Encapsulates a packet and queues it for the next hop, fragmenting it if necessary.
     pub(super) fn wrap_and_queue(&mut self, hop: MemberIndex, tag: u8, whole: Carried<'_>, can_wait: bool) {
         let now = self.shared.now;
         let wanted =
@@ -144,8 +146,8 @@ impl<P: Peer> Node<P> {
         self.shared.stats.relay_queue_full += u64::from(!self.relay.queue(self.shared.now, to, lane, packet));
     }
 
-    /// Encodes a relay-layer packet for a member. The header always identifies this node by its short name, because
-    /// only members that already know this node accept such packets.
+    /// Encodes a relay-layer packet for a member. The header always identifies this node by its short name (a 4-byte
+    /// hash), because only members that already know this node accept such packets.
     fn write_relay_packet(
         &mut self,
         row: MemberIndex,
@@ -259,7 +261,7 @@ fn scratch_prefix(scratch: &mut Vec<u8>, len: usize) -> &mut [u8] {
     &mut scratch[..len]
 }
 
-/// Writes the `VIA` section, which does not count as packet content.
+/// Writes the `VIA` section, which names this node's best relay. A packet with no other section still counts as empty.
 pub(in crate::node) fn write_via(via: Option<u32>, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
     let Some([a, b, c, d]) = via.map(u32::to_be_bytes) else { return Ok(()) };
     packet.bytes(&[tag::VIA, 4, a, b, c, d])

@@ -197,7 +197,8 @@ impl Previous {
     }
 }
 
-/// Reads a length, which must differ from the previous one.
+/// Reads a changed key or value length. It must differ from the previous entry's, because an unchanged length is
+/// omitted.
 fn read_changed_len(previous: usize, reader: &mut Reader<'_>) -> Result<usize, DecodeError> {
     let len = reader.varint_usize()?;
     if len == previous { Err(DecodeError::NonCanonical) } else { Ok(len) }

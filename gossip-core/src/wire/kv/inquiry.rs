@@ -11,7 +11,7 @@ use crate::identity::{Identity, NodeId};
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Inquiry<'a> {
-    /// Kind 0: requests the fate of each of these writes.
+    /// Kind 0: requests the status (`Fate`) of each of these writes on the receiver.
     AskFates {
         /// The request id (4 bytes).
         number: u32,
@@ -20,33 +20,35 @@ pub enum Inquiry<'a> {
         /// The writes, as ranges of counters.
         runs: List<'a, Run>,
     },
-    /// Kind 1: the fates of the requested writes, in request order. The list may be truncated.
+    /// Kind 1: the status of each requested write, in request order. The list may be truncated.
     Fates {
         /// The request id (4 bytes).
         number: u32,
         /// Whether the two stores have the same fingerprint (1 byte). If so, writes that both stores hold are reported
         /// as `Gone` instead of `Held`.
         is_same: bool,
-        /// The run-length encoded fates. A `Stretch` never spans two of the counter ranges in the request.
+        /// The status of each write, run-length encoded. A `Stretch` never spans two of the counter ranges in the
+        /// request.
         stretches: List<'a, Stretch>,
     },
-    /// Kind 2: requests a page of the causal context.
+    /// Kind 2: requests a page of the receiver's causal context (the versions that it has seen).
     AskPage {
         /// The writer after which the page starts, as id and life (varint). It is omitted for the first page.
         after: Option<Identity>,
     },
-    /// Kind 3: asks whether the receiver has merged these heads.
+    /// Kind 3: asks whether the receiver has merged the sender's heads (writes not yet superseded) for these keys.
     AskHeads {
         /// The request id (4 bytes).
         number: u32,
-        /// The keys, with the sender's heads.
+        /// The keys, each with its heads: the writes that have not been superseded on the sender.
         keys: List<'a, KeyHeads<'a>>,
     },
-    /// Kind 4: lists the keys for which the sender has merged the requested heads, or has no content.
+    /// Kind 4: the response to `AskHeads`. It lists each key for which the responder has merged all the writes in the
+    /// request, or holds at most a plain value.
     Heads {
         /// The request id (4 bytes).
         number: u32,
-        /// The keys, with the sender's heads.
+        /// The keys, each with its heads: the writes that have not been superseded on the sender.
         keys: List<'a, KeyHeads<'a>>,
     },
 }
@@ -119,11 +121,11 @@ pub enum Fate {
     Unknown = 3,
 }
 
-/// Consecutive writes with the same fate, encoded as the varint `further * 4 + fate`.
+/// Consecutive writes with the same status, encoded as the varint `further * 4 + fate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stretch {
-    /// The fate of these writes.
+    /// The status of these writes.
     pub fate: Fate,
     /// The number of writes minus one. It must be below 2^62.
     pub further: u64,
@@ -141,8 +143,8 @@ impl Item<'_> for Stretch {
     }
 }
 
-/// A key and its heads. Encoding: whether it has an owner (1 byte), the owner's id if so, key (length-prefixed), heads
-/// (length-prefixed).
+/// A key and its heads (the writes that have not been superseded). Encoding: whether it has an owner (1 byte), the
+/// owner's id if so, key (length-prefixed), heads (length-prefixed).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyHeads<'a> {
@@ -150,7 +152,8 @@ pub struct KeyHeads<'a> {
     pub owner: Option<NodeId>,
     /// The key.
     pub key: &'a [u8],
-    /// The encoded heads, each a writer's id, life (varint) and counter (varint). The bytes are not validated.
+    /// The key's writes that have not been superseded, each encoded as a writer's id, life (varint) and counter
+    /// (varint). The bytes are not validated.
     pub heads: &'a [u8],
 }
 
