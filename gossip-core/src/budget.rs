@@ -9,7 +9,7 @@ use crate::config::{Config, ConfigError, ExtraConfig};
 const FIXED_BYTES: usize = 4000 * size_of::<usize>();
 const FIXED_BROADCAST_BYTES: usize = 32_000;
 
-// The weights of the shares. They add up to 100 when all protocols are enabled.
+// The relative weights by which the memory budget is divided. They add up to 100 when all protocols are enabled.
 const MEMBERS: usize = 24;
 const EVENTS: usize = 15;
 const RELAY: usize = 4;
@@ -35,7 +35,7 @@ pub(crate) const KEY_SLOT_BYTES: usize = 24 * size_of::<usize>();
 /// can be full at the same time.
 const ROW_BYTES: usize = 600;
 const MIN_ROWS: usize = 16;
-/// Minimum number of bytes per unit of weight.
+/// Minimum number of bytes per unit of weight. A memory budget that yields less is rejected as too small.
 const MIN_UNIT: usize = 400;
 
 /// The limits derived from a memory budget that have no field in [`Config`].
@@ -139,7 +139,7 @@ impl ExtraConfig {
     }
 }
 
-/// Returns the number of bytes per unit of weight.
+/// Returns the number of bytes of the memory budget that each unit of a protocol's weight receives.
 fn unit(memory: usize, config: &Config) -> Result<usize, ConfigError> {
     let mut fixed = FIXED_BYTES;
     let mut weights = MEMBERS + EVENTS + RELAY + TABLES;

@@ -24,7 +24,8 @@ pub enum PacketError {
     Replayed,
     /// The checksum matches, but the packet is malformed.
     Malformed(DecodeError),
-    /// The sender's short name is unknown. The node asks the sender for its full identity.
+    /// The packet identifies its sender by a short name (a 32-bit identifier) that this node does not know. The node
+    /// asks the sender for its full identity.
     UnknownSender,
     /// The sender is not on this node's allow list.
     Denied,

@@ -122,8 +122,8 @@ pub enum Event<P> {
         /// The last sequence number that may be missing.
         last: u64,
     },
-    /// A coverage survey for a message has finished, because the message has reached the requested share of members or
-    /// the survey timed out.
+    /// A coverage survey, which measures how many members have received a broadcast message, has finished. Either the
+    /// message has reached the requested share of members, or the survey timed out.
     #[cfg(feature = "broadcast")]
     Coverage(MessageId, Coverage),
     /// A direct message, delivered once.
@@ -171,8 +171,8 @@ pub enum Event<P> {
     /// The application polled too slowly, so this many events of one kind were dropped at this point in the stream. The
     /// member table and the key-value store are still up to date. [`crate::Config::max_events`] lists the kinds.
     Lagged(u64),
-    /// This node has stopped applying backpressure for a slow member or one of its readers, which is now missing
-    /// messages. The event is not repeated until that member has missed none for five minutes.
+    /// This node has stopped applying backpressure for a slow member or one of its consumers, which is now missing
+    /// broadcast messages. The event is not repeated until that member has missed none for five minutes.
     /// [`crate::broadcast::Broadcasts::laggards`] reports how many messages it has missed.
     #[cfg(feature = "broadcast")]
     LeftBehind(NodeId),

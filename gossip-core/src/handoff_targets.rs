@@ -19,14 +19,14 @@ const MAX_TARGETS: usize = TargetSet::BITS as usize;
 pub(crate) struct HandoffTargets(Vec<(MemberIndex, Identity)>);
 
 impl HandoffTargets {
-    /// Adds random live members until the list is full.
+    /// Adds random live members as handoff targets until the list is full.
     pub(crate) fn fill<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
         let is_new = |row| !self.0.contains(&(row, cx.table.row(row).member));
         let rows = cx.table.sample(cx.rng, MAX_TARGETS - self.0.len(), is_new);
         self.0.extend(rows.into_iter().map(|row| (row, cx.table.row(row).member)));
     }
 
-    /// Returns the bit and address of each target that is still live.
+    /// Returns each handoff target that is still live, as its bit in a `TargetSet` and its address.
     pub(crate) fn live<'a, P: Peer>(
         &'a self,
         table: &'a Table<P>,
@@ -35,7 +35,7 @@ impl HandoffTargets {
         live.map(|(at, (row, _))| (1 << at, Target::member(table, *row)))
     }
 
-    /// Returns the sender's bit if it is a handoff target.
+    /// Returns the sender's bit in a `TargetSet`, or `None` if the sender is not a handoff target.
     pub(crate) fn find<P: Peer>(&self, from: &Source<'_, P>) -> Option<TargetSet> {
         let at = self.0.iter().position(|(_, member)| *member == from.sender)?;
         from.is_known().then_some(1 << at)

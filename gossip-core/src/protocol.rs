@@ -150,11 +150,11 @@ pub(crate) trait Protocol<P: Peer> {
     /// Returns the next deadline. It is derived from the protocol's state instead of being stored in a timer table, so
     /// it cannot be stale or missing.
     fn poll_timeout(&self) -> Option<Instant>;
-    /// Dequeues the most urgent intent for this lane.
+    /// Dequeues the most urgent intent (a packet that is not encoded yet) for this lane.
     fn poll_intent(&mut self, lane: Lane) -> Option<(Target<P>, Self::Intent)>;
-    /// Whether any intent is queued.
+    /// Whether the protocol has any packet queued for sending.
     fn has_intents(&self) -> bool;
-    /// Encodes an intent. The packet is not sent if it remains empty.
+    /// Encodes a dequeued intent into the packet. The packet is not sent if it remains empty.
     fn write(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: Self::Intent, packet: &mut Writer<'_>);
     /// Whether the protocol has gossip to piggyback.
     fn has_gossip(&self) -> bool {
@@ -167,10 +167,10 @@ pub(crate) trait Protocol<P: Peer> {
     fn piggyback_on_probe(&mut self, _cx: &mut Cx<'_, P>, _packet: &mut Writer<'_>) {}
 }
 
-/// Maximum number of intents queued for the stream lane.
+/// Maximum number of packets queued for the stream lane.
 pub(crate) const MAX_FRAMES: usize = 256;
 
-/// The priority of an intent, which determines the sending order under a rate limit.
+/// The priority of a queued packet, which determines the sending order under a rate limit.
 pub(crate) trait Urgency {
     /// Returns a rank below [`RANKS`], where 0 is the most urgent.
     fn rank(&self) -> usize {
@@ -178,21 +178,24 @@ pub(crate) trait Urgency {
     }
 }
 
-/// Number of urgency ranks.
+/// Number of priority levels for queued packets.
 const RANKS: usize = 3;
 /// The initial capacity of a queue. Queues never shrink below it, so that occasional packets do not allocate.
 const FIRST_CAPACITY: usize = 4;
 
-/// A bounded priority queue of intents for each lane, FIFO within each rank. When it is full, the newest of the least
-/// urgent intents is dropped and counted.
+/// A bounded queue of intents (packets that are not encoded yet) for each lane.
+///
+/// Datagrams are sent by priority, and in FIFO order within each priority. When their queue is full, the newest of
+/// those with the lowest priority is dropped. The stream queue is FIFO, and drops new intents when it is full. All
+/// drops are counted.
 #[derive(Debug)]
 pub(crate) struct Intents<P, I> {
-    /// Intents for datagrams, by rank.
+    /// The queued datagrams, with one queue per priority.
     datagrams: [VecDeque<(Target<P>, I)>; RANKS],
     frames: VecDeque<(Target<P>, I)>,
-    /// Maximum number of intents queued for datagrams.
+    /// Maximum number of queued datagrams.
     max: usize,
-    /// Number of intents currently queued for datagrams.
+    /// Number of datagrams currently queued.
     waiting: usize,
     peak: usize,
     /// Whether a queue releases its memory once it has drained after a burst.
@@ -255,17 +258,17 @@ impl<P, I: Urgency> Intents<P, I> {
         next
     }
 
-    /// Like [`Self::pop`], but only for the highest rank.
+    /// Like [`Self::pop`], but only for the highest priority.
     pub(crate) fn pop_urgent(&mut self, lane: Lane) -> Option<(Target<P>, I)> {
         (lane == Lane::Datagram && self.has_urgent()).then(|| self.pop(lane)).flatten()
     }
 
-    /// Whether an intent of the highest rank is queued for a datagram.
+    /// Whether a datagram of the highest priority is queued.
     pub(crate) fn has_urgent(&self) -> bool {
         !self.datagrams[0].is_empty()
     }
 
-    /// Whether the next push drops an intent.
+    /// Whether the lane's queue is full, so that the next push drops a packet.
     pub(crate) fn is_full(&self, lane: Lane) -> bool {
         match lane {
             Lane::Datagram => self.waiting >= self.max,
@@ -301,7 +304,7 @@ impl<P, I: Urgency> Intents<P, I> {
         Fill { peak: self.peak, limit: self.max }
     }
 
-    /// Number of intents queued for datagrams.
+    /// Number of queued datagrams.
     #[cfg(feature = "broadcast")]
     pub(crate) fn waiting(&self) -> usize {
         self.waiting

@@ -19,16 +19,17 @@ pub mod port {
 pub mod key {
     /// Shared key that lists the committee's members.
     pub const COMMITTEE: &[u8] = b"_committee";
-    /// Own key that lists the skills (task types) of a member's workers.
+    /// Key in each member's own namespace that lists the skills (task types) of its workers.
     pub const WORK: &[u8] = b"work";
-    /// Own key with a member's ratings of workers. It is hidden from key listings and watches.
+    /// Key in each member's own namespace that holds its ratings of workers. It is hidden from key listings and
+    /// watches.
     pub const OPINIONS: &[u8] = b"_gossip/opinions";
-    /// Prefix of the own keys that record the invites through which a member joined. They are hidden from key listings
-    /// and watches.
+    /// Prefix of the keys in each member's own namespace that record the invites through which it joined. They are
+    /// hidden from key listings and watches.
     pub const ACCESS: &[u8] = b"_gossip/access/";
-    /// Own key with a member's agent card.
+    /// Key in each member's own namespace that holds its agent card.
     pub const CARD: &[u8] = b"card";
-    /// Prefix of the own keys with a member's contributions to aggregates.
+    /// Prefix of the keys in each member's own namespace that hold its contributions to aggregates.
     pub const AGGREGATES: &str = "aggregate/";
 
     /// Whether a key is for internal use, and therefore hidden from key listings and watches.

@@ -115,7 +115,8 @@ impl Admin {
         Ok(Grant { list: List::sign(&self.realm, &self.key_pair, number, date, key, body), key: Secret::new(*key) })
     }
 
-    /// Returns the members that all lists admit, each with the time at which its card was last seen.
+    /// Returns the members that the view's current list and all its rival (concurrently signed) lists admit. Each comes
+    /// with the time at which its card (certificate) was last seen.
     fn members(&self, view: &View, date: u32) -> Vec<(Entry, u32)> {
         let cards: BTreeSet<Entry> =
             view.all_cards().filter(|card| card.is_valid(&self.realm)).map(|card| card.entry).collect();
@@ -133,7 +134,8 @@ impl Admin {
     }
 }
 
-/// Returns a body with all the keys that the view's lists retire or use, and all the invites that they revoke.
+/// Starts the body of the next access list. It retires every key that the view's lists use or have retired, and revokes
+/// every invite that they revoke.
 fn inherited(view: &View) -> Body {
     let mut body = Body::default();
     let earlier = (0..MAX_HISTORY).flat_map(|age| view.lists().filter_map(move |list| list.body.retired.get(age)));
@@ -145,7 +147,8 @@ fn inherited(view: &View) -> Body {
     for list in view.lists() {
         body.closed.extend(&list.body.closed);
         body.closed_below = body.closed_below.max(list.body.closed_below);
-        // When rival lists are merged, repeat their expulsions, because each side has seen only its own.
+        // When concurrently signed lists are merged, repeat their expulsions, because each part of the cluster has seen
+        // only those of its own list.
         body.expelled.extend(list.body.expelled.iter().filter(|_| !view.rivals.is_empty()));
     }
     body

@@ -33,7 +33,7 @@ impl InviteClaims {
     }
 }
 
-/// The signed content of a card: this member joined with this invite.
+/// The signed content of a card (member certificate), which states that a member joined with a particular invite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     /// The id of the member's access key.

@@ -73,7 +73,7 @@ impl Realm {
         self.derive(self.admin.as_bytes(), b"gossip/1 access door")
     }
 
-    /// Returns the key that encrypts a list in transit. Deriving it requires that list's cluster key.
+    /// Returns the key that encrypts an access list in transit. Deriving it requires that list's cluster key.
     pub(super) fn list_key(&self, key: &Secret) -> Key {
         self.derive(&**key, b"gossip/1 access list")
     }

@@ -36,8 +36,7 @@ pub enum AccessError {
     TooLong,
     /// The saved state or serialised data is corrupt.
     Damaged,
-    /// The invite was not issued by an admin. This refers to the invite passed to the call, or to the node's own
-    /// invite.
+    /// The invite passed to the call, or the node's own invite, was not issued by an admin.
     NoAdmin,
     /// The cluster has a different admin.
     OtherAdmin,
@@ -45,7 +44,7 @@ pub enum AccessError {
     NoKey,
     /// The change would expel the node that has to propagate it.
     OwnMember,
-    /// The node has accepted another list since the view for this change was taken.
+    /// The change is based on an outdated view: the node has accepted another access list since the view was taken.
     Outdated,
 }
 

@@ -39,7 +39,7 @@ pub(crate) struct PacketContext<'a, P> {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Effect {
     None,
-    /// A new list is being downloaded.
+    /// The download of a new access list is in progress.
     Progress,
     NewKey,
 }
@@ -53,7 +53,7 @@ struct SentRequest<P> {
 
 pub(super) struct Exchange<P> {
     ephemeral: EphemeralKey,
-    /// The signed `ASK` message, cached on first use.
+    /// This node's signed request for the cluster key (`ASK`), cached on first use.
     ask: Option<Vec<u8>>,
     /// The most recent requests, oldest first.
     requests: VecDeque<SentRequest<P>>,
@@ -174,8 +174,8 @@ impl<P: Peer> Access<P> {
         }
 
         let (grant, list_key) = self.held.as_ref().filter(|_| self.rejection.is_none())?;
-        // The requester controls the rate. Pieces bypass the uplink's congestion control, because measuring the uplink
-        // requires a peer that already has the new key.
+        // Pieces of the access list bypass congestion control, because measuring this node's uplink requires a peer
+        // that already has the new key. The requester controls the rate instead.
         if let Message::Fetch(index) = Message::decode(open_packet(list_key, packet)?)? {
             let piece = Message::Piece(index, grant.list.bytes.chunks(PIECE_LEN).nth(index as usize)?);
             self.exchange.send(context.from, context.lane, seal_packet(list_key, &piece.encode(), self.rng.next_u64()));

@@ -17,7 +17,7 @@ pub(super) const WINDOW: usize = 20;
 const RETRY_TIMEOUT: Duration = Duration::from_millis(400);
 /// Number of consecutive retries after which the download is abandoned.
 const MAX_RETRIES: u8 = 10;
-/// Maximum number of sources, which are used round-robin.
+/// Maximum number of members to download the list from. They are used round-robin.
 const MAX_SOURCES: usize = 4;
 
 pub(super) struct Fetch<P> {
@@ -60,7 +60,7 @@ impl<P: Clone + PartialEq> Fetch<P> {
         self.sources.truncate(MAX_SOURCES);
     }
 
-    /// Whether there are enough sources and pieces are arriving.
+    /// Whether the download needs no more members to fetch from: it has enough of them, and pieces are arriving.
     pub(super) fn has_enough_sources(&self) -> bool {
         self.sources.len() == MAX_SOURCES && usize::from(self.retries) < MAX_SOURCES
     }

@@ -17,7 +17,7 @@ use super::{AccessError, InviteId};
 use crate::identity::NodeId;
 use crate::seal::{KeyPair, Keyring};
 
-/// The field type of a keyring entry. The value is a key, or is empty for `unsealed`.
+/// The field type of a keyring entry. The value is a key, or is empty for the `unsealed` entry, which allows plaintext.
 const KEY: u8 = 1;
 const CLUSTER: u8 = 2;
 const CONTACT: u8 = 3;
@@ -30,7 +30,7 @@ pub struct Ticket {
     pub(super) secret: Secret,
     pub(super) claims: InviteClaims,
     pub(super) by_admin: Signature,
-    /// The header of the initial access list. Only a founding invite has it.
+    /// The header of the initial access list. Only the founding invite, which bootstraps the cluster, has it.
     pub(super) first: Option<Head>,
 }
 

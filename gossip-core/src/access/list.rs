@@ -57,14 +57,14 @@ impl Head {
 
 #[derive(Clone, Default)]
 pub(super) struct Body {
-    /// The keys that this list replaces, newest first.
+    /// The hashes of the earlier cluster keys that this list retires, newest first.
     pub(super) retired: Vec<KeyHash>,
     /// The revoked invites, each with the number of the list that revoked it.
     pub(super) closed: Vec<(u32, InviteId)>,
-    /// An invite is revoked if the list that was current when it was issued has a number below this one.
+    /// Revokes invites in bulk: every invite that was issued under an access list with a lower number is revoked.
     pub(super) closed_below: u32,
     /// The members that remain admitted even if their invite is revoked or expires, in ascending order. Each comes with
-    /// the time at which its card was last seen.
+    /// the time at which its card (certificate) was last seen.
     pub(super) kept: Vec<(Entry, u32)>,
     /// The members that this change has expelled, each with its last known generation.
     pub(super) expelled: Vec<Identity>,

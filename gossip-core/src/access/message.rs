@@ -15,7 +15,8 @@ use super::card::{Card, read_u32};
 use super::crypto::{KeyHash, Signature, WrappedKey};
 use super::list::Head;
 
-/// Length of one piece of a list's body. Its packet fits into the smallest `transport.datagram_mtu`.
+/// Length of the pieces in which an access list's body is downloaded. A packet with one piece fits into the smallest
+/// allowed `transport.datagram_mtu`.
 pub(super) const PIECE_LEN: usize = 448;
 /// The refusal reasons, indexed by their wire code.
 const REFUSALS: [Refusal; 3] = [Refusal::Closed, Refusal::Expired, Refusal::NoDate];
@@ -33,7 +34,7 @@ pub(super) struct Ask {
     pub(super) held: KeyHash,
     pub(super) ephemeral: [u8; 32],
     pub(super) card: Card,
-    /// The request's signature, made with the access key that the card certifies.
+    /// The request's signature, made with the requester's access key, which the card (its certificate) vouches for.
     pub(super) signature: Signature,
 }
 

@@ -21,7 +21,7 @@ use super::{Refusal, unix_seconds};
 use crate::lane::Lane;
 use crate::peer::Peer;
 
-/// The newest list that has refused this node.
+/// Records the newest access list under which a member has refused to give this node the cluster key.
 pub(super) struct Rejection<P> {
     head: Head,
     sender: (P, Lane),
@@ -30,7 +30,8 @@ pub(super) struct Rejection<P> {
 }
 
 impl<P: Peer> Access<P> {
-    /// Handles a refusal. The caller has verified the signature of `head`.
+    /// Handles a member's refusal to share the cluster key. `head` is the header of that member's access list, and the
+    /// caller has verified its signature.
     pub(super) fn handle_refusal(&mut self, context: &PacketContext<'_, P>, head: Head, refusal: Refusal) {
         if self.list().is_some_and(|own| own.head.number >= head.number) {
             return;
@@ -60,11 +61,11 @@ impl<P: Peer> Access<P> {
         }
     }
 
-    /// Handles a `Same` response.
+    /// Handles a `Same` response, which means that the responder does not object to this node's cluster key.
     ///
-    /// Since it was rejected, this node may have obtained another list, whose number is lower than that of the refusing
-    /// list. If the member that refused this node does not object to that other list's key, the two lists are rivals,
-    /// so the rejection is lifted.
+    /// After being refused, this node may have obtained another access list with a lower number than the list that
+    /// refused it. If the member that refused this node now answers `Same` for the new key, the two lists were signed
+    /// concurrently and neither supersedes the other, so the node may use its key again.
     pub(super) fn handle_same(&mut self, from: &P) {
         let key = self.key_hash();
         if self.rejection.take_if(|it| it.sender.0 == *from && it.refused_key != key).is_some() {
@@ -72,10 +73,11 @@ impl<P: Peer> Access<P> {
         }
     }
 
-    /// Clears the refusal after this node has obtained `list`, unless `list` is older than the refusing list.
+    /// Clears the recorded refusal after this node has obtained `list`, unless `list` is older than the access list
+    /// under which the node was refused.
     ///
-    /// A rival list does not change the node's key, so it clears the refusal only if it shows that the refusing list is
-    /// also a rival.
+    /// A rival (concurrently signed) list does not change the node's key. It therefore clears the refusal only if it is
+    /// the refusing list or one of its successors, which shows that the refusing list is a rival too.
     pub(super) fn review_refusal(&mut self, list: &List, is_rival: bool) {
         let lifted = self
             .rejection

@@ -23,7 +23,7 @@ use crate::seal::cipher::Key;
 use crate::seal::{KeyPair, Keyring};
 use crate::time::Instant;
 
-/// Maximum number of rival lists that are kept for a merge.
+/// Maximum number of rival (concurrently signed) access lists that are kept until the next change merges them.
 const MAX_RIVALS: usize = 4;
 /// How long a starting node waits to learn whether its key is outdated before it uses that key.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -142,8 +142,10 @@ impl<P: Peer> Access<P> {
         self.list().map(|list| list.head.key).unwrap_or_default()
     }
 
-    /// Adopts a verified list if that list retires this node's key. If neither the new list nor the current one retires
-    /// the other's key, the new list is recorded as a rival. Returns whether the key has changed.
+    /// Adopts a verified access list if it retires this node's key, and returns whether the key has changed.
+    ///
+    /// If neither the new list nor the current one retires the other's key, they were signed concurrently, and the new
+    /// list is recorded as a rival for a later merge.
     pub(super) fn accept(&mut self, grant: Grant) -> bool {
         if self.list().is_some_and(|own| own.covers(&grant.list.head)) {
             return false;
@@ -203,10 +205,10 @@ impl<P: Peer> Access<P> {
         Keyring::from_keys([Some(&*key)]).unwrap_or_default()
     }
 
-    /// Returns the key under which this node's card is published in the key-value store, the card, and its TTL.
+    /// Returns the key-value entry that publishes this node's card (certificate): its key, value and TTL.
     ///
-    /// The key includes the invite's id, so machines that reuse a member id do not overwrite cards from other invites.
-    /// Expelling the member can therefore also find the invites that earlier machines used.
+    /// The key includes the invite's id, so a machine that reuses a member id does not overwrite a card from another
+    /// invite. When the member is expelled, the admin can therefore also find the invites that earlier machines used.
     pub(crate) fn card(&self) -> (Vec<u8>, Vec<u8>, Duration) {
         let entry = self.card.entry;
         let name = [ACCESS, entry.invite.id.to_string().as_bytes()].concat();

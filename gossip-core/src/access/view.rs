@@ -12,15 +12,15 @@ use super::list::{List, encode_identity, read_identity};
 use super::{AccessError, InviteId};
 use crate::identity::{Identity, NodeId};
 
-/// A member's access lists and the cards that it knows, returned by [`Node::access_view`](crate::Node::access_view). It
-/// does not contain the cluster key.
+/// A member's access lists and the member certificates that it knows, returned by
+/// [`Node::access_view`](crate::Node::access_view). It does not contain the cluster key.
 #[derive(Clone)]
 pub struct View {
     pub(super) cluster: String,
     pub(super) list: List,
     pub(super) rivals: Vec<List>,
     pub(super) own: Card,
-    /// The cards of other members. Their signatures have not been verified yet.
+    /// The cards (certificates) of other members. Their signatures have not been verified yet.
     pub(super) cards: Vec<Card>,
     pub(super) members: Vec<Identity>,
     pub(super) max_members: u32,

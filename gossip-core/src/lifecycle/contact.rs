@@ -25,9 +25,9 @@ pub(super) struct Contact<P> {
     pub(super) error: Option<(Instant, String)>,
     /// `None` until the name has been resolved. Excludes this node's own address.
     pub(super) addresses: Option<Vec<Address<P>>>,
-    /// Whether a member was ever seen at one of its addresses.
+    /// Whether a cluster member has ever been seen at one of this contact's addresses.
     pub(super) met: bool,
-    /// Whether a packet encrypted with an unknown key has arrived from one of its addresses.
+    /// Whether a packet encrypted with an unknown key has arrived from one of this contact's addresses.
     pub(super) foreign_key: bool,
 }
 

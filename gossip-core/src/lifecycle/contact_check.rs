@@ -18,15 +18,16 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Finding a member that started at least this many milliseconds before this node counts as a response from a contact.
+/// A member that started at least this many milliseconds before this node is assumed to belong to the existing cluster,
+/// so finding one counts as a response from a contact.
 const SENIOR_MS: u64 = 10_000;
 /// How long to wait for a name's remaining addresses, which may be stale or in another address family.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(8);
-/// The time that committee seats need to find a restarted contact, in multiples of `membership.join_retry`.
+/// The time that the committee's voters need to find a restarted contact, in multiples of `membership.join_retry`.
 const REDISCOVERY_RETRIES: u32 = 6;
 /// Interval between checks while contacts are unresponsive.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum number of members whose keys are copied.
+/// Maximum number of members from which this node copies the key-value store.
 const MAX_SOURCES: usize = 16;
 
 /// How much of the cluster this node has heard from. Each level includes the previous one.
@@ -53,8 +54,8 @@ pub(super) struct ContactCheck<P> {
     /// How long to wait for a contact. After this time any peer is assumed to belong to the existing cluster, because
     /// the contacts may no longer exist.
     pub(super) contact_timeout: Duration,
-    /// The level reached, counting only the contacts whose keys this node has copied. `None` until the node has a peer
-    /// or is a cluster of one.
+    /// How much of the cluster this node has heard from, counting only the contacts whose keys it has copied. `None`
+    /// until the node has a peer or is a cluster of one.
     heard: Option<Heard>,
     copying: Option<ContactSync>,
     check_at: Option<Instant>,
@@ -111,7 +112,7 @@ impl<P: Peer> ContactCheck<P> {
         }
     }
 
-    /// Schedules a check, because more contacts are now required.
+    /// Schedules a check of the contacts, because the caller now requires responses from more of them.
     pub(super) fn resume(&mut self, now: Instant) {
         self.check_at.get_or_insert(now);
     }
@@ -182,7 +183,7 @@ impl<P: Peer> ContactCheck<P> {
 }
 
 impl ContactSync {
-    /// Syncs with each source in turn. Returns whether this node has the keys of all of them.
+    /// Syncs the key-value store with each member of `sources` in turn. Returns whether this node has all their keys.
     fn ask<P: Peer>(&mut self, node: &mut Node<P>, sources: &[NodeId], now: Instant) -> bool {
         self.copied.retain(|id| sources.contains(id));
         for source in sources {

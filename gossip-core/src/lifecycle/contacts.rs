@@ -166,8 +166,8 @@ impl<P: Peer> Contacts<P> {
     /// Queues any lookups that are due. It is safe to call at any time.
     pub fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         let (membership, cx) = node.membership_mut(now);
-        // A seat retries its contacts urgently, so that they do not bootstrap a second committee. That is unnecessary
-        // if this node is itself a contact, because the others then wait for it to respond.
+        // A committee voter retries its contacts urgently, so that they do not bootstrap a second committee. That is
+        // unnecessary if this node is itself a contact, because the others then wait for it to respond.
         let are_all_elsewhere = self.contacts.iter().all(|contact| !contact.is_own());
         membership.address_book.set_urgent(&cx, self.has_seat && are_all_elsewhere);
         self.removed_at = None;

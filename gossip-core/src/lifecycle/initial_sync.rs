@@ -22,7 +22,8 @@ const MIN_SYNC_DELAY: Duration = Duration::from_millis(10);
 const SYNC_DELAY_DIVISOR: u32 = 4;
 /// A member that started this many milliseconds before this node is assumed to have the keys.
 const ESTABLISHED_MS: u64 = 60_000;
-/// If this many sources have not finished their own join, the whole cluster is assumed to be starting.
+/// If this many of the members that this node syncs with are still joining, the whole cluster is assumed to be
+/// starting.
 const MAX_JOINING_SOURCES: usize = 16;
 /// How long to wait for unresponsive contacts and former members, in multiples of `membership.join_retry`.
 const CONTACT_RETRIES: u32 = 3;
@@ -60,9 +61,9 @@ struct Copying {
     began: Instant,
     listing: Listing,
     source: Option<Source>,
-    /// Sources that have not responded.
+    /// Members that have not responded to this node's sync requests.
     silent: BTreeSet<NodeId>,
-    /// Sources that have not finished their own join, and whose keys have been copied.
+    /// Members whose keys this node has copied, but that have not finished their own join.
     joining: BTreeSet<NodeId>,
 }
 
@@ -214,8 +215,8 @@ impl Listing {
 }
 
 impl Copying {
-    /// Syncs with the best source. Returns whether this node has all of that source's keys or, if every source is still
-    /// joining, the keys of all of them.
+    /// Syncs with the member that is most likely to have the cluster's keys. Returns whether this node has all of that
+    /// member's keys or, if every candidate is still joining, the keys of all of them.
     fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         let Some(id) = self.choose_source(node) else {
             let has_keys = !self.joining.is_empty() && now >= self.began + rediscovery_time(node);
@@ -244,7 +245,8 @@ impl Copying {
             source.keys = node.kv().len();
             source.grown_at = now;
         }
-        // Values above this node's limits never arrive, so the two stores never become equal.
+        // Values that exceed this node's limits are dropped, so the two stores may never become equal. If any were
+        // dropped, treat the sync as complete once the local store has stopped growing.
         let patience = node.config().membership.suspicion.patience;
         let has_all_that_fits = node.stats().kv_dropped > 0 && source.answered_at >= source.grown_at + patience;
         if source.is_copied || is_full(node) || has_all_that_fits {

@@ -83,8 +83,8 @@ impl<P: Peer> Readiness<P> {
         }
     }
 
-    /// Advances the synchronisation towards the level `wanted`. Returns whether this call changed [`Self::is_stranded`]
-    /// from true to false.
+    /// Advances the synchronisation until this node has heard from as much of the cluster as `wanted` requires. Returns
+    /// whether this call changed [`Self::is_stranded`] from true to false.
     pub fn advance_until(&mut self, wanted: Heard, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) -> bool {
         self.check_at = None;
         self.initial_sync.advance(node, contacts, now);
@@ -123,13 +123,13 @@ impl<P: Peer> Readiness<P> {
         self.initial_sync.has_failed(node, now)
     }
 
-    /// Whether the member has reached the level `wanted`. Returns false, even for [`Heard::Nobody`], until the member
-    /// has a peer or is a cluster of one.
+    /// Whether the member has heard from as much of the cluster as `wanted` requires. Returns false, even for
+    /// [`Heard::Nobody`], until the member has a peer or is a cluster of one.
     pub fn has_heard(&self, wanted: Heard) -> bool {
         self.contact_check.has_heard(wanted)
     }
 
-    /// Schedules a check, because more contacts are now required.
+    /// Schedules a check of the contacts. Call it when you require responses from more of them than before.
     pub fn resume(&mut self, now: Instant) {
         self.contact_check.resume(now);
     }

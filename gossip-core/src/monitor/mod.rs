@@ -27,9 +27,9 @@ use crate::time::Instant;
 use crate::wire::progress::Progress;
 use crate::wire::{Writer, tag};
 
-/// Number of probe intervals for which probes carry this node's progress after a change.
+/// Number of probe intervals after a change during which pings and acks carry this node's write count.
 const ACTIVE_INTERVALS: u32 = 3;
-/// Number of periodic lag checks that may run after a member fails, before this node sees any sign of the failure.
+/// Number of periodic lag checks that may pass between a member's failure and the first sign of it on this node.
 const DETECTION_CHECKS: usize = 3;
 /// Maximum number of entries in [`MonitorState::ahead`].
 const MAX_AHEAD: usize = 16;
@@ -48,7 +48,7 @@ pub(crate) struct MonitorState {
     /// Number of consecutive checks without a sign of failure.
     healthy_checks: usize,
     checked: Instant,
-    /// The time until which probes carry this node's progress.
+    /// The time until which pings and acks carry this node's write count.
     active_until: Instant,
     /// Write counts reported by other members that exceed this node's, in ascending order, each with its arrival time.
     ahead: VecDeque<(Instant, u64)>,
@@ -104,8 +104,8 @@ impl MonitorState {
         let fingerprint = kv.fingerprint();
         if self.seen.0 != fingerprint {
             if kv.writes_seen() < self.seen.1 {
-                // The write count decreased because a record of retired writers expired. The other members' counts
-                // decrease too, so the counts that they reported earlier are obsolete.
+                // The write count decreased because the store's record of some former writers expired. The other
+                // members' counts decrease too, so the counts that they reported earlier are obsolete.
                 self.ahead.clear();
             }
             self.seen = (fingerprint, kv.writes_seen());
@@ -120,7 +120,8 @@ impl MonitorState {
         self.active_until = cx.now + cx.config.membership.probe_interval * ACTIVE_INTERVALS;
     }
 
-    /// Handles the fingerprint of another member's store.
+    /// Compares the fingerprint (hash) of another member's store with the local one. A match shows that this node is up
+    /// to date.
     pub(crate) fn hear_summary<P: Peer>(&mut self, cx: &Cx<'_, P>, kv: &KvState<P>, fingerprint: u64) {
         if fingerprint == kv.fingerprint() {
             self.up_to_date_at = cx.now;
@@ -228,7 +229,8 @@ impl MonitorState {
         }
         for (id, silent) in self.silent.iter_mut().filter(|(_, silent)| silent.not_before <= cx.now) {
             if silent.lagging_since.is_none() {
-                // The member's observers may have noticed its silence long before this node did.
+                // The members that probe this member may have noticed its silence long before this node did, so take
+                // their lag report into account.
                 silent.seen = silent.seen.min(self.seen.1.saturating_sub(self.reports.missing_writes(*id)));
                 silent.lagging_since =
                     (silent.seen < self.seen.1).then(|| self.reports.lagging_since(*id).unwrap_or(cx.now));

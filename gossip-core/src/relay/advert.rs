@@ -44,7 +44,7 @@ impl<'a> Advert<'a> {
         hints.extend_from_slice(MARK);
     }
 
-    /// Returns the short names of the relays, nearest first.
+    /// Returns the short names (32-bit member identifiers) of the relays, nearest first.
     pub(super) fn relays(self) -> impl Iterator<Item = u32> + use<'a> {
         self.relays.chunks_exact(4).take(RELAYS).filter_map(|name| name.try_into().ok()).map(u32::from_be_bytes)
     }

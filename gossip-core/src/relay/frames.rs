@@ -1,5 +1,7 @@
-//! Probes the stream lane to members whose frames are being relayed or fragmented (a *detour*), and ends the detour
-//! once a direct connection works.
+//! Restores direct stream connections.
+//!
+//! When a member's stream frames are being relayed or fragmented into datagrams, this module periodically tries to
+//! connect to the member. It ends that *detour* once a connection works.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,7 +14,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Minimum interval between connection attempts to a member whose frames take a detour.
+/// Minimum interval between connection attempts to a member whose stream frames are being relayed or fragmented.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The schedule of connection attempts for one member.
@@ -54,7 +56,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Tries to connect to the members whose frames take a detour although datagrams reach them directly.
+    /// Tries to connect to the members that datagrams reach directly, but whose stream frames are relayed or
+    /// fragmented.
     pub(super) fn probe_streams(&mut self, cx: &mut Cx<'_, P>) {
         let is_due = |routes: &mut PeerRoutes<P>| routes.stream_probes.next.take_if(|at| *at <= cx.now).is_some();
         let due: Vec<MemberIndex> =

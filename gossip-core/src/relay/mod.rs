@@ -62,12 +62,13 @@ pub const DEFAULT_RELAY_LIMIT: u64 = 16 << 20;
 const SWEEP: Duration = Duration::from_secs(1);
 /// Maximum number of queued path probes, and of addresses that are joining over the stream lane.
 const MAX_WAITING: usize = 256;
-/// No new frames are built while this many fragments of this node's own frames are queued.
+/// Backpressure threshold: no new stream frames are built while this many fragments of this node's own frames are
+/// queued.
 const MAX_OWN_FRAGMENTS: usize = 32;
 /// How long the packets of a join handshake stay on the stream lane.
 const JOIN_BY_STREAM: Duration = Duration::from_secs(3);
 
-/// A queued path probe or echo.
+/// A queued probe that tests one network path to a member, or the reply (echo) to such a probe.
 #[derive(Debug)]
 pub(crate) struct PathProbe<P> {
     pub(crate) row: MemberIndex,
@@ -79,7 +80,7 @@ pub(crate) struct PathProbe<P> {
 
 #[derive(Debug)]
 pub(crate) struct Relay<P> {
-    /// Whether this layer has any state. If not, packets bypass it.
+    /// Whether the relay layer has any state. If not, packets bypass it.
     active: bool,
     /// Whether any member is known to be behind NAT.
     has_seen_nat: bool,
@@ -92,7 +93,8 @@ pub(crate) struct Relay<P> {
     nat: Nat<P>,
     /// The addresses that are joining over the stream lane, with their expiry times.
     joining: Vec<(P, Sender, Instant)>,
-    /// The sender of the most recent frame that belonged to a join or came from a member behind NAT.
+    /// The sender of the most recent stream frame that belonged to a join or came from a member behind NAT. The
+    /// transport should keep its inbound connection, even if the address is not a member's.
     guest: Option<P>,
     /// The total rate limit for relayed traffic, in bytes per second.
     limit: u64,
@@ -112,11 +114,13 @@ pub(crate) struct Relay<P> {
     pub(crate) frames: Queue<P>,
     /// Number of deferred datagrams that carry fragments of this node's own frames.
     own_fragments: usize,
-    /// Whether this layer's next queued datagram is sent before this node's own packets. The two kinds take turns.
+    /// Whether the relay layer's queue sends the next datagram. Its datagrams alternate with this node's own packets,
+    /// so that neither starves.
     pub(crate) has_turn: bool,
     /// The id of the most recently fragmented packet.
     pub(crate) fragmented_packet_id: u16,
-    /// The packet encapsulated in the one being handled, and its sender, relay and lane.
+    /// The inner packet extracted from the relayed or fragmented packet that is being handled. `delivery` holds its
+    /// sender, relay and lane.
     pub(crate) inner: Vec<u8>,
     pub(crate) delivery: Option<(MemberIndex, MemberIndex, Lane)>,
     /// A scratch buffer for building the outer packet.
@@ -219,14 +223,14 @@ impl<P: Peer> Relay<P> {
         self.own_fragments >= MAX_OWN_FRAGMENTS
     }
 
-    /// Activates this layer, and ensures that its timer fires no later than `at`.
+    /// Activates the relay layer, and ensures that its timer fires no later than `at`.
     pub(crate) fn wake(&mut self, at: Instant) {
         self.active = true;
         self.timer = earliest([self.timer, Some(at)]);
     }
 
-    /// Processes the signals from the protocols. `on_detour` is called for each member whose frames must be
-    /// retransmitted.
+    /// Processes the connectivity events that the protocols have reported. `on_detour` is called for each member whose
+    /// stream frames must be retransmitted.
     pub(crate) fn settle(&mut self, cx: &mut Cx<'_, P>, on_detour: &mut dyn FnMut(&mut Cx<'_, P>, MemberIndex)) {
         while let Some(signal) = cx.table.signals.raised.pop() {
             match signal {

@@ -26,8 +26,8 @@ const LANES: [Lane; 2] = [Lane::Datagram, Lane::Stream];
 /// Minimum interval between probes to an unverified address that was learned from a packet's source.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Returns the extra delay that affects echoes on every path, because the member or this node is slow to read its
-/// packets.
+/// Returns the extra delay to expect for probe replies on every path, because the member or this node is slow to read
+/// its packets.
 pub(super) fn echo_delay<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex) -> Duration {
     cx.table.ack_delay(row, cx.now).max(cx.table.paths.own_delay.lag.delay())
 }
@@ -93,7 +93,8 @@ impl<P: Peer> Relay<P> {
         (cx.hashes.body(&bytes[..9 + len]) as u32).max(1)
     }
 
-    /// Handles a PATH section. Returns whether it completed a search by selecting a different path.
+    /// Handles a path probe or its echo (a PATH section). Returns whether it completed a search by selecting a
+    /// different path.
     pub(crate) fn handle_path(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -155,8 +156,8 @@ impl<P: Peer> Relay<P> {
             routes.choose(now, relay);
             (routes.route.bound[0], routes.route.is_stream_only, routes.verified_at) = (None, false, None);
             routes.search.end(now);
-            // The earlier frames were lost because the whole path failed, which says nothing about the relay's
-            // connections.
+            // Clear any suspicion of the stream lane. The earlier frames were lost because the whole path failed, which
+            // says nothing about the relay's connections.
             cx.table.stream_mut(row).handle_tested();
             self.record_working_relay(cx, relay);
         }
@@ -174,7 +175,8 @@ impl<P: Peer> Relay<P> {
         let token = self.token(cx, row, from, Some(lane));
         self.routes_mut(cx, row).tested = Some(cx.now);
         if path.echo != 0 {
-            // A stream-only path is a search's last resort, so ignore its echo once the search has ended.
+            // A path that uses only connections is a search's last resort, so ignore a reply on it once the search has
+            // ended.
             let is_late =
                 is_only && path.token != 0 && !path.has(flag::KEEP) && self.routes_mut(cx, row).search.next.is_none();
             if path.echo != token || is_late && !self.nat.is_stream_only() {

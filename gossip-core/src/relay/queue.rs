@@ -20,10 +20,10 @@ const IDLE_CAPACITY: usize = 16 << 10;
 #[derive(Debug)]
 pub(crate) struct Envelope<P> {
     pub(crate) to: P,
-    /// The row and short name of the member at that address.
+    /// The member table index and short name of the member that is the next hop.
     pub(crate) hop: (MemberIndex, u32),
     pub(crate) tag: u8,
-    /// The section, without its payload.
+    /// The header of the packet section that will carry the payload.
     pub(crate) section: Carried<'static>,
     /// Whether the payload is part of one of this node's own frames.
     pub(crate) is_own_frame: bool,

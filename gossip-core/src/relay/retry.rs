@@ -113,7 +113,8 @@ impl<P: Peer> Relay<P> {
         {
             self.start_discovery(cx.now, row);
         }
-        // Leave enough of the probe budget for searches, which are more important.
+        // Leave enough of the probe budget for path searches to unresponsive members, which matter more than a second
+        // relay.
         if self.budget.untested.debt(cx.now) <= UNTESTED_COST * UNTESTED_PER_ROUND as u32
             && self.probe_untested(cx, row, &[relay], 0)
         {

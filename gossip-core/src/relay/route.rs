@@ -70,7 +70,7 @@ pub(super) struct PeerRoutes<P> {
     pub(super) seen: Option<P>,
     /// The secret from which probe tokens are derived.
     pub(super) nonce: u64,
-    /// When a probe was last sent, and when a direct one was last echoed.
+    /// When a path probe was last sent to the member, and when the member last replied to a direct one.
     pub(super) asked: Instant,
     pub(super) verified_at: Option<Instant>,
     /// When a probe last arrived directly from the member.
@@ -215,8 +215,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Chooses another member to ask for the missing profile of `row`, or returns `None` to ask `row` itself. That
-    /// member may be reachable only through the relays that are listed in the missing profile.
+    /// Chooses another member to ask for the missing profile of the member `row`, or returns `None` to ask `row`
+    /// itself. Asking `row` may be impossible, because the relays that reach it are listed in the missing profile.
     pub(crate) fn profile_source(&self, cx: &mut Cx<'_, P>, row: MemberIndex) -> Option<MemberIndex> {
         let table = &*cx.table;
         let is_known = |row| {
@@ -231,7 +231,8 @@ impl<P: Peer> Relay<P> {
         table.sample(cx.rng, 1, is_known).first().copied().filter(|_| cx.rng.below(2) == 0).or(recent_relay)
     }
 
-    /// Records a datagram from a member's advertised address that names no relay, which shows that the member has none.
+    /// Records a datagram that came from a member's advertised address and names no relay, which shows that the member
+    /// uses no relays.
     pub(crate) fn record_direct_datagram(&mut self, row: MemberIndex) {
         if let Some(routes) = self.routes.get_mut(&row).filter(|routes| routes.advertised_relay.is_some()) {
             (routes.advertised_relay, routes.route.via) = (None, None);
@@ -253,8 +254,8 @@ impl<P: Peer> Relay<P> {
         if relay.is_none() && advertised_relay.is_none() && !self.routes.contains_key(&row) {
             return;
         }
-        // Do not learn a route from a relay that is used because of NAT. All packets for a member behind NAT pass
-        // through its relays, so such a relay does not show that the direct return path is broken.
+        // Ignore a relay that is used because of NAT. All packets for a member behind NAT pass through its relays, so
+        // their use does not show that the direct return path is broken.
         let detour = relay.filter(|relay| !ingress.is_probe && *relay != row && !self.nat.has(*relay));
         let detour = detour.filter(|_| advertised_relay.is_none() && !self.is_behind_nat(cx.table, row));
         let detour = detour.filter(|_| self.ignore_routes_until <= cx.now);

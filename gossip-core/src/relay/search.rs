@@ -20,14 +20,15 @@ use crate::wire::relay::flag;
 const ROUNDS: [u32; 6] = [1, 1, 2, 4, 4, 8];
 /// The delay between searches, indexed by the number of failed ones, in units of `probe_timeout`.
 const PAUSES: [u32; 4] = [1, 8, 32, 64];
-/// Number of untested relays probed in one round. Two rounds of each search do this.
+/// Number of members that one round of a path search probes as new relays. Only two rounds of each search do so.
 pub(super) const UNTESTED_PER_ROUND: usize = 32;
-/// The budget for probes through untested relays gains one probe per interval of this length. It holds at most enough
-/// probes for two rounds.
+/// Refill interval of the token bucket that limits probes through untested relays: one probe per interval. The bucket
+/// holds enough for two rounds of a search.
 pub(super) const UNTESTED_COST: Duration = Duration::from_millis(250);
 /// Number of initial rounds that probe only the direct path when the network appears to be lossy.
 const LOSSY_ROUNDS: usize = 3;
-/// How long an unnecessary search counts as evidence of packet loss, and a failed one as evidence of a broken link.
+/// How long the outcome of a path search counts as evidence. A search in which the original path turned out to work
+/// suggests packet loss, and a failed search suggests a broken link.
 const EVIDENCE_TTL: Duration = Duration::from_secs(60);
 
 /// The state of the path search for one member.
@@ -93,8 +94,8 @@ impl<P: Peer> Relay<P> {
         let pause = pause * PAUSES[usize::from(routes.search.failures / failures_per_step).min(PAUSES.len() - 1)];
         if routes.search.next.is_none() && routes.search.ended.is_none_or(|at| now.since(at) >= pause) {
             (routes.search.next, routes.search.is_own) = (Some((0, now)), is_own);
-            // Change the nonce to invalidate echoes from before the outage. This is unnecessary for this node's own
-            // relays, which get keepalives.
+            // Change the nonce, so that replies to probes from before the outage are rejected. This is unnecessary for
+            // this node's own relays, which get keepalives.
             if !self.nat.has(row) {
                 self.routes_mut(cx, row).nonce = nonce;
             }
@@ -170,7 +171,8 @@ impl<P: Peer> Relay<P> {
         if is_lossy && !self.has_seen_nat { LOSSY_ROUNDS } else { 0 }
     }
 
-    /// Probes a helper as a relay, after the helper has reached the target in an indirect probe.
+    /// Tests whether `helper` can relay packets to an unresponsive member, after it has reached that member in an
+    /// indirect ping.
     pub(super) fn try_helper(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, helper: MemberIndex) {
         let next = self.routes_of(cx.table, row).and_then(|routes| routes.search.next);
         if next.is_some_and(|(round, _)| round >= self.lossy_rounds(cx)) {
@@ -178,7 +180,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Probes the next live members as relays, as far as the budget allows. Returns whether it allowed any.
+    /// Probes the next live members as possible relays, as far as the rate limit allows. Returns whether it allowed any
+    /// probe.
     pub(super) fn probe_untested(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -17,10 +17,10 @@ pub(crate) enum Signal<P> {
     /// The helpers (the members asked to probe an unresponsive member on this node's behalf) are not replying either,
     /// so this node may now be behind NAT.
     NoHelperReplies,
-    /// A member is not acknowledging frames.
+    /// A member is not acknowledging the packets sent to it over the stream lane.
     #[cfg_attr(not(feature = "direct"), allow(dead_code, reason = "direct messages alone confirm frames"))]
     FrameLost(MemberIndex),
-    /// A helper has reached a member that this node cannot reach.
+    /// An indirect ping through `helper` has reached a member that this node cannot reach directly.
     Reached { row: MemberIndex, helper: MemberIndex },
     /// A contact at this address has accepted this node's join. `hidden` means that it may be unable to reach this
     /// node's advertised address.

@@ -13,7 +13,7 @@ use super::keyring::KeyId;
 use crate::identity::Identity;
 use crate::lane::Lane;
 
-/// Length of the plaintext header: version and flags, key mark, sequence number, and sender.
+/// Length of the plaintext header: version and flags, one byte that identifies the key, sequence number, and sender.
 pub(crate) const HEADER: usize = 10;
 /// Length of the authentication tag at the end of a packet.
 pub(crate) const TAG: usize = 16;
@@ -81,7 +81,7 @@ impl fmt::Debug for Key {
     }
 }
 
-/// One generation of a member, with its 32-bit short name.
+/// Identifies one generation (process lifetime) of a member, both in full and by its 32-bit short name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Name {
     pub(crate) identity: Identity,

@@ -27,8 +27,8 @@ pub(crate) enum Proof {
     /// Like `Fresh`, and only the claimed sender could have produced the packet.
     #[cfg(feature = "identities")]
     Own,
-    /// Any member could have produced the packet, although its claimed sender has a key pair. Apart from its signed
-    /// content, very little of the packet is trusted.
+    /// The packet was encrypted with the cluster key, so any member could have produced it, even though its claimed
+    /// sender has a key pair. Apart from its signed content, very little of the packet is trusted.
     #[cfg(feature = "identities")]
     Shared,
     /// A member produced the packet, but possibly long ago or for another node. It may only trigger a response.
@@ -50,10 +50,10 @@ impl Proof {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Dropped {
     pub(crate) error: PacketError,
-    /// Whether to respond with `WHO_ARE_YOU`, which tells the sender which keyring line, identity and sequence number
-    /// to use.
+    /// Whether to respond with `WHO_ARE_YOU`, which tells the sender which key, identity and sequence number to use.
     pub(crate) asks: bool,
-    /// The mark of the packet's key, if that key is unknown and no unknown key has been reported recently.
+    /// The byte that identifies the packet's key, if that key is not in the keyring and should be reported. Such
+    /// reports are rate-limited.
     pub(crate) foreign: Option<u8>,
 }
 
@@ -177,8 +177,8 @@ impl<P: Peer> Seal<P> {
         Ok((packet, Proof::Unsealed))
     }
 
-    /// Decrypts a packet that identifies its sender by short name. Returns the packet's `Proof`, and the offset of the
-    /// short name, which the sections follow.
+    /// Decrypts a packet that identifies its sender only by a 32-bit short name. Returns the packet's `Proof` and the
+    /// offset of the short name. The packet's sections start right after that name.
     fn open_short(
         &mut self,
         seal_cx: &SealContext<'_, P>,
@@ -305,8 +305,8 @@ impl<P: Peer> Seal<P> {
             let pair = self.pairs.of(seal_cx.table, row);
             #[cfg(feature = "identities")]
             if seal_cx.membership.is_signed(row) && seal_cx.membership.takes_unsigned() == Some(false) {
-                // Assume that the sender has no pairwise key for this generation. A `PAIR` section in the packet sets
-                // the flag again.
+                // Assume that the sender has no pairwise key for this generation. If it has one, a `PAIR` section in
+                // the packet sets `agreed` again.
                 pair.agreed = false;
                 if !pair.proved {
                     pair.begin(epoch, number);
@@ -350,8 +350,8 @@ impl<P: Peer> Seal<P> {
         self.reported = None;
     }
 
-    /// Records the keyring line that a sender used. If the sender is not a live member at this address, also records
-    /// its identity, so that responses can be addressed to it.
+    /// Records which keyring entry a sender used. If the sender is not a live member at this address, also records its
+    /// identity, so that responses can be addressed to it.
     fn record(
         &mut self,
         seal_cx: &SealContext<'_, P>,

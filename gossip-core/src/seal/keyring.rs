@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use super::cipher::Key;
 
-/// Maximum number of lines.
+/// Maximum number of entries (lines) in a keyring.
 const MAX_LINES: usize = 4;
 /// The first word of a line that holds a key. Future key types will use another number.
 const KEY: &str = "gossip-key-1";
@@ -35,7 +35,7 @@ pub struct Keyring {
     lines: Vec<Line>,
 }
 
-/// A line of a keyring.
+/// One entry of a keyring: a key, or the `unsealed` line that allows plaintext.
 #[derive(Clone)]
 #[allow(clippy::large_enum_variant, reason = "a keyring has four lines at most")]
 pub(super) enum Line {
@@ -58,11 +58,11 @@ impl Line {
 pub struct KeyId(u16);
 
 impl KeyId {
-    /// The mark of the `unsealed` line.
+    /// The byte that identifies the keyring's `unsealed` (plaintext) entry in packets.
     pub(super) const UNSEALED: u8 = 0;
 
     pub(super) fn new(derived: u16) -> Self {
-        // Ensure that a key's mark never equals the mark of `unsealed`.
+        // The first byte identifies the key in packets. Keep it nonzero, because 0 stands for the `unsealed` entry.
         Self(if derived < 0x100 { derived | 0x100 } else { derived })
     }
 
@@ -168,25 +168,26 @@ impl Keyring {
         self.find(KeyId::UNSEALED).is_some()
     }
 
-    /// Returns the preferred line.
+    /// Returns the keyring's first entry, which is the preferred one for sending.
     pub(super) fn preferred(&self) -> &Line {
         self.lines.first().unwrap_or(&Line::Unsealed)
     }
 
-    /// Returns the line with the mark `held`, which a peer is known to have. Falls back to the last (least preferred)
-    /// line if `held` is `None` or is not in this keyring.
+    /// Returns the entry to use for a peer. `held` is the id byte of an entry that the peer is known to have.
+    ///
+    /// Falls back to the last (least preferred) entry if `held` is `None` or is not in this keyring.
     pub(super) fn line_for(&self, held: Option<u8>) -> &Line {
         let lowest = || self.lines.last().unwrap_or(&Line::Unsealed);
         held.and_then(|mark| self.find(mark)).unwrap_or_else(lowest)
     }
 
-    /// Returns the line to try for an unknown node. As `turn` increases, the result cycles through all lines, starting
-    /// with the least preferred.
+    /// Returns the entry to try for a node whose keyring is unknown. As `turn` increases, the result cycles through all
+    /// entries, starting with the least preferred.
     pub(super) fn turn(&self, turn: usize) -> &Line {
         self.lines.iter().rev().nth(turn % self.lines.len().max(1)).unwrap_or(&Line::Unsealed)
     }
 
-    /// Returns the line with this mark.
+    /// Returns the entry that the byte `mark` identifies in packets.
     pub(super) fn find(&self, mark: u8) -> Option<&Line> {
         self.lines.iter().find(|line| line.mark() == mark)
     }

@@ -85,11 +85,11 @@ pub(crate) struct Seal<P> {
     unknown_peers: UnknownPeers<P>,
     /// The packet currently being handled, if its sender is not in the member table yet.
     pending_sender: Option<PendingSender>,
-    /// Number of requests to nodes whose keyring line is unknown. Such requests cycle through the lines.
+    /// Number of requests sent to nodes whose keyring is unknown. Successive requests try each keyring entry in turn.
     turns: usize,
     /// When this node last responded to an undecryptable packet.
     answered: Option<Instant>,
-    /// Whether the next `WHO_ARE_YOU` responds to an undecryptable packet.
+    /// Whether the next `WHO_ARE_YOU` (identity request) is sent in response to an undecryptable packet.
     answers: bool,
     /// When an unknown key was last reported.
     reported: Option<Instant>,
@@ -142,13 +142,13 @@ impl<P: Peer> Seal<P> {
         }
     }
 
-    /// Whether the keyring line that a member last used has been removed.
+    /// Whether the keyring entry that a member last used has since been removed from this node's keyring.
     pub(crate) fn has_dropped_line_of(&self, table: &Table<P>, index: MemberIndex) -> bool {
         let pair = self.pairs.list.get(index.number()).filter(|pair| pair.peer == table.row(index).short());
         pair.and_then(|pair| pair.line).is_some_and(|mark| self.keyring.find(mark).is_none())
     }
 
-    /// Forgets which keyring lines the members have used.
+    /// Forgets which keyring entry each member has used.
     #[cfg(feature = "access")]
     pub(crate) fn forget_lines(&mut self) {
         self.pairs.list.iter_mut().for_each(|pair| pair.line = None);
@@ -202,7 +202,7 @@ impl LocalGenerations {
 #[derive(Debug, Default)]
 struct Pairs {
     list: Vec<Pair>,
-    /// The last sequence number sent to a node outside the member table. New pairs start above it.
+    /// The last sequence number sent to a node outside the member table. Sequence numbers for new peers start above it.
     sent: u64,
 }
 
@@ -220,9 +220,10 @@ impl Pairs {
         &mut self.list[at]
     }
 
-    /// Makes the sequence numbers of new pairs start above `number`. The start is capped, because a new receiver
-    /// expects the upper 32 bits to be 0. Without the cap, a member that inflates the sequence numbers of its own pair
-    /// could cut this node off from the others.
+    /// Makes the sequence numbers for new peers start above `number`.
+    ///
+    /// The start is capped, because a new receiver expects the upper 32 bits to be 0. Without the cap, a member that
+    /// inflates the sequence numbers that this node sends to it could cut this node off from the others.
     fn begin_after(&mut self, number: u64) {
         self.sent = self.sent.max(number.min(1 << 30));
     }
@@ -249,7 +250,7 @@ struct UnknownPeer<P> {
     addr: P,
     /// The sender's identity and short name, or `None` if its packet did not include the full identity.
     name: Option<Name>,
-    /// The mark of the keyring line that the sender used.
+    /// The byte that identifies the keyring entry that the sender used, so that responses can use the same entry.
     line: u8,
     /// Whether the sender's last packet was addressed to this node, and no request has been sent to the sender since.
     fresh: bool,

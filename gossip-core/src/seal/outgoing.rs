@@ -31,13 +31,14 @@ pub(crate) enum SealClass {
 /// The parameters for encrypting one packet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SealPlan {
-    /// The mark of the keyring line to use.
+    /// The byte that identifies the keyring entry with which to encrypt the packet.
     line: u8,
     from: Name,
-    /// The generation that can decrypt the packet, or `None` if any member can.
+    /// The member and generation that can decrypt the packet, or `None` if any member can.
     to: Option<Name>,
     number: u64,
-    /// The mark of the preferred keyring line, if the packet uses another one. It is sent in a `KEY` section.
+    /// The id byte of this node's preferred keyring entry, if the packet uses a different entry. It is announced to the
+    /// receiver in a `KEY` section.
     key: Option<u8>,
     /// The highest sequence number that this node has received from the packet's destination. It is sent in a `SEEN`
     /// section.
@@ -91,7 +92,7 @@ impl SealPlan {
             packet.bytes(&[tag::PAIR, 0])?;
         }
         if let Some(seen) = self.seen {
-            // This section is optional, so leave two bytes for the packet's other section.
+            // The `SEEN` section is optional, so add it only if two bytes remain for the packet's other section.
             if packet.room() >= 12 {
                 packet.bytes(&[tag::SEEN, 8])?;
                 packet.u64(seen)?;
@@ -102,7 +103,7 @@ impl SealPlan {
 }
 
 impl<P: Peer> Seal<P> {
-    /// Chooses the keyring line, receiver and sequence number of the next packet to `seal_cx.peer`. `row` is the live
+    /// Chooses the keyring entry, receiver and sequence number of the next packet to `seal_cx.peer`. `row` is the live
     /// member at that address.
     pub(crate) fn plan_packet(
         &mut self,
@@ -143,9 +144,9 @@ impl<P: Peer> Seal<P> {
                 agrees: has_key && !is_pairwise,
             };
         }
-        // A probe must reach whichever node is at the address now, which requires an unaddressed packet. But only an
-        // addressed packet proves that it is not a replay, so probes alternate: every second one is addressed to the
-        // node last seen there.
+        // A probe must reach whichever node is at the address now, so it should not be bound to one receiver. But only
+        // a packet that is bound to its receiver proves that it is not a replay. Probes therefore alternate: every
+        // second one is bound to the node last seen at the address.
         let known = self.unknown_peers.find(seal_cx.peer).and_then(|peer| {
             let is_meant = match class {
                 SealClass::ResponseOrVerifiable

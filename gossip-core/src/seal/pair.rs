@@ -80,8 +80,8 @@ pub(super) enum Rejected {
     Stale,
 }
 
-/// The sequence numbers exchanged with one member, and the keyring line that the member has. The struct occupies at
-/// most 72 bytes.
+/// The encryption state for one peer: the sequence numbers exchanged with it, and the keyring entry that it has. The
+/// struct occupies at most 72 bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pair {
     /// The short name of the member's generation that this state belongs to.
@@ -93,7 +93,7 @@ pub(super) struct Pair {
     received: ReplayWindow,
     /// When a packet with a stale sequence number was last decrypted to check whether it was authentic.
     checked: Option<Instant>,
-    /// The mark of the most preferred keyring line that the member is known to have.
+    /// The byte that identifies the most preferred keyring entry that the member is known to have.
     pub(super) line: Option<u8>,
     /// Whether the member is known to have the pairwise key.
     #[cfg(feature = "identities")]
@@ -124,7 +124,8 @@ impl Pair {
         (self.agreed, self.proved, self.unanswered_pings) = (true, true, 0);
     }
 
-    /// Tries to decrypt a packet without recording its sequence number, because any member could have produced it.
+    /// Tries to decrypt a packet without recording its sequence number in the replay window, because any member could
+    /// have forged the packet.
     #[cfg(feature = "identities")]
     pub(super) fn try_uncounted(&self, low: u32, epochs: Epochs, mut opens: impl FnMut(u32, u64) -> bool) -> bool {
         [Some(epochs.current), epochs.previous]
@@ -209,8 +210,8 @@ impl Pair {
         (self.epoch, self.received) = (epoch, ReplayWindow { datagram: number, window: [u64::MAX; 2], frame: number });
     }
 
-    /// Returns the epoch of the current replay window, and the full sequence number that `low` expands to in that
-    /// window. The number may be stale.
+    /// Returns which generation (epoch) of this node the replay window belongs to, and the full sequence number that
+    /// the lower half `low` expands to in that window. The number may be stale.
     pub(super) fn expand(&self, low: u32) -> (u32, u64) {
         (self.epoch, self.received.expand(low))
     }

@@ -20,10 +20,10 @@ pub(super) struct PairKeys(Vec<Option<Box<PairKey>>>);
 
 struct PairKey {
     /// The member's public key, and the X25519 secret shared with it. The secret is cached because it is expensive to
-    /// compute, and anyone can send packets that alternate between keyring lines.
+    /// compute, and anyone can force a new key derivation by sending packets that alternate between keyring entries.
     with: [u8; 32],
     shared: Zeroizing<[u8; 32]>,
-    /// The pairwise key, and the keyring line that it is derived from.
+    /// The pairwise key, and the keyring entry that it is derived from.
     bytes: Zeroizing<[u8; 32]>,
     line: u8,
 }
@@ -35,9 +35,10 @@ impl fmt::Debug for PairKey {
 }
 
 impl PairKeys {
-    /// Derives the pairwise key for a member and a keyring line, unless it is cached. The key is HKDF-SHA-256 of the
-    /// X25519 secret shared with the member, salted with the line's key. Returns `false` if this node or the member has
-    /// no key pair.
+    /// Derives the pairwise key for a member and a keyring entry, unless it is cached. Returns `false` if this node or
+    /// the member has no key pair.
+    ///
+    /// The pairwise key is HKDF-SHA-256 of the X25519 secret shared with the member, with the keyring key as the salt.
     pub(super) fn agree<P: Peer>(&mut self, seal_cx: &SealContext<'_, P>, row: MemberIndex, line: &Key) -> bool {
         let Some(with) = seal_cx.membership.public_key(row).copied() else { return false };
         if self.0.len() <= row.number() {

@@ -10,11 +10,11 @@ use gossip_collections::BTreeMap;
 use super::sums::Sums;
 use crate::identity::NodeId;
 
-/// Maximum number of partners whose flows are tracked in each direction. With random partner selection, each round adds
-/// about one.
+/// Maximum number of peers for which cumulative transfers (flows) are tracked, in each direction. Peers are chosen at
+/// random, so each averaging round adds about one.
 const MAX_PARTNERS: usize = 96;
 
-/// The cumulative amount that one member has transferred to another.
+/// The cumulative amount that one member has moved from its own estimate to another member's while averaging.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Flow {
     /// Incremented with each transfer.
@@ -28,7 +28,8 @@ pub(crate) struct Exchange {
     estimate: Sums,
     sent: BTreeMap<NodeId, Flow>,
     received: BTreeMap<NodeId, Flow>,
-    /// The relative differences between this member's mean and the means of its last two partners.
+    /// The relative differences between this member's estimated mean and those of the last two peers that it averaged
+    /// with.
     gaps: [f64; 2],
 }
 
@@ -41,12 +42,12 @@ impl Exchange {
         &self.estimate
     }
 
-    /// Returns the remaining relative difference from other members' estimates.
+    /// Returns how far this member's estimate is from converging, as its relative difference from its peers' estimates.
     pub(crate) fn gap(&self) -> f64 {
         self.gaps[0].max(self.gaps[1])
     }
 
-    /// Returns the latest version of the flow received from a member.
+    /// Returns the version of the latest cumulative transfer (flow) received from a member.
     pub(crate) fn version(&self, of: NodeId) -> u32 {
         self.received.get(&of).map_or(0, |flow| flow.version)
     }
@@ -78,7 +79,7 @@ impl Exchange {
         true
     }
 
-    /// Applies a flow received from a member, unless it is stale.
+    /// Applies the cumulative transfer (flow) that a member has reported, unless its version is stale.
     pub(crate) fn take(&mut self, from: NodeId, version: u32, total: Sums) {
         let has_room = self.received.len() < MAX_PARTNERS || self.received.contains_key(&from);
         if !has_room || version <= self.version(from) {

@@ -30,18 +30,20 @@ use crate::time::Instant;
 use crate::wire::average::Average;
 use crate::wire::{Writer, tag};
 
-/// Number of probe intervals in a period. Without loss, the error falls below 1e-6 after 26 rounds.
+/// Number of rounds in an averaging period, each lasting one probe interval. Without packet loss, the error falls below
+/// 1e-6 after 26 rounds.
 const ROUNDS: u64 = 32;
-/// Number of requests to an unresponsive partner before choosing another.
+/// Number of averaging requests sent to an unresponsive peer before choosing another.
 const MAX_ATTEMPTS: u8 = 4;
-/// Maximum number of unresponsive partners to keep retrying.
+/// Maximum number of unresponsive peers to which averaging requests are still retried.
 const MAX_UNRESPONSIVE: usize = 8;
-/// A period's result is used only if the remaining relative difference between members is at most this.
+/// The convergence threshold. An averaging result is used only if the members' estimates differ by at most this
+/// fraction.
 const MAX_GAP: f64 = 0.02;
 /// Maximum number of aggregates that are averaged at the same time.
 const MAX_RUNS: usize = 16;
-/// The memory charged for each aggregate that is being averaged, expressed as a number of member table rows. An
-/// aggregate is expensive because it stores sums for each partner.
+/// The memory budget charged for each aggregate that is being averaged, in units of `Budget::rows`. An aggregate is
+/// expensive because it stores sums for each peer that it has been averaged with.
 const ROWS_PER_RUN: usize = 256;
 /// Maximum number of queued packets. Dropped requests are retried.
 const MAX_INTENTS: usize = 512;
@@ -60,18 +62,18 @@ impl Urgency for Intent {}
 struct Run {
     exchange: Exchange,
     extremes: Extremes,
-    /// The partner whose response is outstanding, and the number of requests sent to it.
+    /// The peer whose averaging response is outstanding, and the number of requests sent to it.
     partner: Option<(NodeId, u8)>,
-    /// Earlier partners that never responded.
+    /// Peers that were sent an averaging request earlier and never responded.
     unresponsive: Vec<NodeId>,
 }
 
-/// The result of a period.
+/// The estimate of one aggregate at the end of an averaging period.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Averaged {
     pub(crate) sums: Sums,
     pub(crate) extremes: Extremes,
-    /// The remaining relative difference from other members' estimates.
+    /// The relative difference between this estimate and those of other members when the period ended.
     pub(crate) gap: f64,
 }
 
@@ -96,7 +98,7 @@ pub(crate) struct Averages<P> {
     period: u64,
     runs: BTreeMap<String, Run>,
     results: BTreeMap<String, Averaged>,
-    /// When the next requests are due. Requests are sent twice per round.
+    /// When the next averaging requests are due. They are sent twice per probe interval.
     turn: Instant,
     is_half: bool,
     /// When this node last searched the store for an unknown aggregate name. This rate-limits the searches.
@@ -127,8 +129,8 @@ impl<P: Peer> Averages<P> {
         self.deferred.remove(name);
     }
 
-    /// Returns the last period's result. There is none if the values in the store were up to date, because no averaging
-    /// took place.
+    /// Returns an aggregate's estimate from the last averaging period. There is none if the values in the store were up
+    /// to date, because no averaging took place.
     pub(crate) fn result(&self, name: &str) -> Option<&Averaged> {
         self.results.get(name)
     }
@@ -169,7 +171,7 @@ impl<P: Peer> Averages<P> {
         outdated
     }
 
-    /// Ends the current period, and starts the next for the aggregates whose stored values are out of date.
+    /// Ends the current averaging period, and starts the next for the aggregates whose stored values are out of date.
     fn begin(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, period: u64) {
         let is_next = period == self.period + 1;
         self.period = period;
@@ -220,9 +222,10 @@ impl<P: Peer> Averages<P> {
             .insert(name, Run { exchange: Exchange::new(sums), extremes, partner: None, unresponsive: Vec::new() });
     }
 
-    /// Sends a request for each aggregate. The first half of a round picks a random partner, unless the previous one
-    /// has not responded. The second half retries unresponsive partners, because they may already have applied their
-    /// side of the exchange.
+    /// Sends an averaging request for each aggregate.
+    ///
+    /// In the first half of a round, the request goes to a random peer, unless the previous peer has not responded. The
+    /// second half retries unresponsive peers, because they may already have applied their side of the exchange.
     fn ask(&mut self, cx: &mut Cx<'_, P>) {
         for (name, run) in &mut self.runs {
             let is_live = |id| cx.table.find(id).is_some_and(|row| cx.table.row(row).status.is_live());

@@ -32,16 +32,16 @@ impl<P: Peer> Relay<P> {
             self.routes_mut(cx, row).seen = Some(addr);
         }
         if hidden && self.nat.relays.is_empty() {
-            // A node that has lost its relays rejoins in every round. Do not restart discovery, or it would never reach
-            // the rounds that try connections.
+            // A node that has lost its relays rejoins in every discovery round. Do not restart discovery on each
+            // rejoin, or it would never reach the later rounds, which try stream connections.
             let open = self.nat.discovery.filter(|_| self.nat.is_behind_nat);
             (self.nat.discovery, self.nat.trigger) = (open.or(Some((0, cx.now))), Some(row));
             self.wake(cx.now);
         }
     }
 
-    /// Sends path probes to random members, whose echoes report the address at which they observe this node. The
-    /// members that have stopped responding cannot report that address if they are behind NAT too.
+    /// Asks random live members at which address they observe this node, by sending them path probes. The members that
+    /// have stopped responding cannot report that address if they are behind NAT too.
     pub(in crate::relay) fn request_observed_address(&mut self, cx: &mut Cx<'_, P>) {
         if self.nat.is_behind_nat || self.lossy_rounds(cx) > 0 || cx.now < self.budget.asked_for_address + CHECK_PAUSE {
             return;
@@ -98,8 +98,8 @@ impl<P: Peer> Relay<P> {
         let by_stream = self.nat.is_stream_only || is_lost && round >= DATAGRAM_ROUNDS;
         for row in candidates {
             self.test_addresses(cx, row, flag::KEEP, round >= TRIGGER_ONLY_ROUNDS);
-            // If datagrams reach some members, try a connection only to the member that triggered discovery. Only that
-            // member can show that datagrams do not reach all members.
+            // If some members already reach this node by datagram, try a stream connection only to the member that
+            // triggered discovery, because no other member can show that datagrams fail on some paths.
             let is_needed =
                 !self.nat.is_seen_at_own_address || self.nat.trigger == Some(row) && !self.is_behind_nat(cx.table, row);
             if by_stream && is_needed && cx.config.transport.stream.is_some() {

@@ -176,8 +176,8 @@ impl<P: Peer> Nat<P> {
         self.best().next()
     }
 
-    /// Returns the reachability to expect of a good relay. If no relay has accepted a connection, this node may be
-    /// unable to open any.
+    /// Returns the reachability that a relay needs to count as good. If no relay has accepted a connection, this node
+    /// may be unable to open any, so datagrams are enough.
     fn good_reachability(&self) -> Reachability {
         if self.relays.iter().any(|relay| relay.has_stream) {
             Reachability::Connections
@@ -210,7 +210,8 @@ impl<P: Peer> Relay<P> {
         self.nat.moved_from = None;
     }
 
-    /// Returns the body of the VIA section if this node is reached through relays: the best relay's short name, or 0.
+    /// Returns the body of the VIA section, which tells a packet's receiver how to reach this node behind NAT. It is
+    /// the short name of the best live relay, or 0 if there is none. Returns `None` if this node is not behind NAT.
     pub(crate) fn via(&self, table: &Table<P>) -> Option<u32> {
         let first = || self.nat.best().find(|relay| table.live_row(*relay).is_some());
         self.nat.is_behind_nat.then(|| first().map_or(0, |relay| table.row(relay).short()))
@@ -330,7 +331,8 @@ impl<P: Peer> Relay<P> {
         }
         let (rtt, serves) = (now.since(asked), path.has(flag::SERVES));
         if let Some(relay) = nat.relays.iter_mut().find(|relay| relay.row == row) {
-            // Sample only the first attempt, because the echo of a retry may belong to an earlier probe.
+            // Measure the round-trip time only on the first attempt, because the reply to a retry may belong to an
+            // earlier probe.
             if relay.misses == 1 {
                 relay.rtt = relay.rtt.min(now.since(relay.asked));
             }
@@ -409,7 +411,8 @@ impl<P: Peer> Relay<P> {
         if nat.needs_relays() {
             Advert::write(&mut hints, &names, observed);
         }
-        // If the hints are too large, the relay is advertised only in the VIA section.
+        // If the transport hints are too large for the profile, the relay is advertised only in the VIA section of this
+        // node's packets.
         _ = membership.set_profile(cx, None, Some(&hints));
     }
 }
