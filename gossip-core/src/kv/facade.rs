@@ -282,9 +282,10 @@ impl<'a> Kv<'a> {
         self.max_expired_bytes
     }
 
-    /// Returns the number of deleted keys that still count against the store's limits, because they record the
-    /// per-writer totals of a counter or sketch. Such a key becomes a tombstone once it is certain that no member will
-    /// add to the deleted totals.
+    /// Returns the number of deleted keys that still count against the store's limits.
+    ///
+    /// A deleted counter or sketch remembers how much each writer had contributed, so that the deleted count cannot
+    /// reappear. The key becomes an ordinary tombstone once it is certain that no member will add to those old totals.
     pub fn deleted_counters(&self) -> usize {
         self.store.deleted_counters()
     }

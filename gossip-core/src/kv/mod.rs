@@ -108,7 +108,8 @@ const MAX_ITEM_SIZE_FACTOR: usize = 8;
 pub(crate) enum Intent {
     /// Push recent writes to a random member.
     Push,
-    /// Send a page of the causal context, so that the receiver can determine which writes either side is missing.
+    /// Send a page (a range of writers) of the causal context, so that the receiver can determine which writes either
+    /// side is missing.
     Context {
         /// Whether the page responds to a page from the receiver.
         reply: bool,
@@ -176,7 +177,8 @@ pub(crate) struct KvState<P> {
     clock: Clock,
     /// Time of the last `ClockSkew` event.
     skew_reported_at: Option<Instant>,
-    /// The random bits that make this process's writer identities unique.
+    /// The random bits in this process's writer identity. They keep its versions distinct from those of another process
+    /// with the same id and generation.
     salts: Salts,
     /// The writer and counter of this node's latest write. The counter is 0 before the first write.
     last_write: Dot<Identity>,
@@ -198,8 +200,9 @@ pub(crate) struct KvState<P> {
     pull: Pull<P>,
     /// Backoff state for differences between replicas that anti-entropy has failed to reduce.
     stalemates: Stalemates,
-    /// Counts the received context pages whose sender had a different fingerprint even though neither side was missing
-    /// many writes. Every `PAGES_PER_COMPARISON` such pages, this node starts a key-by-key comparison.
+    /// Counts the anti-entropy exchanges (received context pages) in which the fingerprints differed even though
+    /// neither side was missing many writes. After every `PAGES_PER_COMPARISON` of them, this node compares the stores
+    /// key by key.
     mismatched_pages: u32,
     /// The last anti-entropy response sent to each member over a stream, used to detect whether it is lost or late.
     frames_in_flight: FramesInFlight<P>,
@@ -306,11 +309,11 @@ impl<P: Peer> KvState<P> {
         writer_of(me, self.salts.current)
     }
 
-    /// Checks another member's report that `writer` has made writes up to `counter`.
+    /// Checks whether another member has seen writes under this node's id that this process never made. The member
+    /// reports that `writer` has made writes up to `counter`.
     ///
-    /// If the report attributes writes that this process never made to this node's id, with the current or a later
-    /// generation, then the node has lost its state or is running twice. It then moves to a higher generation so that
-    /// no version is reused.
+    /// If such writes have the current or a later generation, this node has lost its state or is running twice. It then
+    /// moves to a higher generation so that no version is reused.
     fn check_identity_conflict(&self, cx: &mut Cx<'_, P>, writer: Identity, counter: u64) {
         let reported_generation = generation_of(writer.generation);
         let local_writer = self.writer_identity(*cx.me);
@@ -344,8 +347,8 @@ impl<P: Peer> KvState<P> {
         // A new generation restarts its counter at 0, so confirmations for the previous generation no longer apply.
         self.confirmed_through = self.confirmed_through.min(previous_counter);
 
-        // If this writer has been retired, other members may have removed its earlier writes from their contexts, so
-        // add all of its counters again.
+        // If this node's writer identity has been retired, other members may have removed its earlier writes from their
+        // causal contexts, so add all of its counters again.
         let was_retired = !self.context.records.all.is_empty() && self.context.runs(writer).is_empty();
         let first = if was_retired { 1 } else { previous_counter + 1 };
         let is_added = self.context.add(cx.hashes, usize::MAX, writer, first, version.counter);
@@ -389,10 +392,12 @@ impl<P: Peer> KvState<P> {
         self.downloads.cancel_departed(&is_gone);
     }
 
-    /// Returns whether the backoff allows a request to a member with this fingerprint, and records the attempt if so.
+    /// Returns whether the backoff allows an anti-entropy request to a member whose store has this fingerprint, and
+    /// records the attempt if so.
     fn try_repair(&mut self, cx: &Cx<'_, P>, fingerprint: u64) -> bool {
         // A store that has exhausted its memory budget still adds overwritten writes to its causal context. Ignore the
-        // context's fingerprint in that case, so that those additions do not reset the backoff.
+        // context's fingerprint in that case, or every such addition would look like progress and reset the
+        // anti-entropy backoff.
         let is_full = cx.budget.is_set() && !self.has_capacity_for_remote(cx.budget, cx.budget.value / 2);
         let own = (if is_full { 0 } else { self.context.fingerprint() }, self.store.fingerprint_of_all());
         self.stalemates.try_repair(cx.now, own, fingerprint, cx.budget)
@@ -548,8 +553,9 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             if self.is_joining {
                 _ = packet.short_section(tag::KV_JOINING, []);
             }
-            // If this node has writes in doubt, its fingerprint must never be sent without the `KV_DOUBTING` marker.
-            // The fingerprint's section is the longer of the two, so it cannot fit in the packet if the marker did not.
+            // The `KV_DOUBTING` marker warns that this node has seen writes that it cannot prove were superseded, so
+            // the fingerprint must never be sent without it. Writing the marker first ensures that: the fingerprint's
+            // section is longer, so it cannot fit in the packet if the marker did not.
             if self.has_doubts() {
                 _ = packet.short_section(tag::KV_DOUBTING, []);
             }

@@ -424,7 +424,7 @@ fn repeated_page_replaces_its_queued_response() {
     let mut kv = a.kv_mut(Instant::ZERO);
     let sender = b.identity();
     let writer = kv.state.writer_identity(*kv.cx.me);
-    // The last page lists only the writers after `a`.
+    // The last page of the causal context lists only the writers after `a`.
     for (addr, after) in [(2, None), (3, None), (2, None), (3, Some(writer))] {
         let bytes = packet(&mut b, |_, _, packet| {
             let written =

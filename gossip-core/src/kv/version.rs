@@ -65,7 +65,7 @@ impl Salts {
         *self = self.next();
     }
 
-    /// Returns the salts for this process's next writer identity.
+    /// Returns the random bits for this process's next writer identity.
     pub(super) fn next(self) -> Self {
         Self { current: self.current.wrapping_add(1), ..self }
     }

@@ -35,7 +35,8 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol as _};
 use crate::wire::kv::MAX_KEY;
 
-/// Upper bound on the bytes that the store charges for setting an own key, in addition to the key and the value.
+/// Upper bound on the bytes that setting a member-owned key adds to the store's memory use, in addition to the key and
+/// the value.
 const MAX_WRITE_OVERHEAD: usize = 1536;
 
 /// The precondition of a conditional write (compare-and-swap).
@@ -89,10 +90,10 @@ type ChangeFn<'a> = &'a mut dyn FnMut(&mut Content, &mut Pen<'_>, Stamp, SignFn<
 struct PreparedWrite {
     /// The item after the write.
     item: Item,
-    /// This node's identity after the write. A write to an own key may raise the generation: see
+    /// This node's identity after the write. A write to a key that this node owns may raise the generation: see
     /// [`KvMut::identity_for_write`].
     local_identity: Identity,
-    /// This node's salts after the write: see [`KvMut::salts_after_drop`].
+    /// The random bits of this node's writer identity after the write: see [`KvMut::salts_after_drop`].
     salts: Salts,
     /// Whether the key has expired and the write only drops the local copy of the old content, instead of deleting it
     /// on all members.
@@ -439,8 +440,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.cx.table.find(member).is_none_or(|index| self.cx.table.row(index).status == crate::Status::Left)
     }
 
-    /// Rejects an `update` of an own key if this node signs its own keys. Only plain values can carry a signature,
-    /// so counters, sets and maps are not allowed.
+    /// Rejects an `update` of a member-owned key if this node signs the keys that it owns. Only plain values can carry
+    /// a signature, so counters, sets and maps are not allowed.
     fn check_update_allowed(&self, scope: Scope) -> Result<(), KvError> {
         if matches!(scope, Scope::Own(_)) && self.state.own.are_signed() {
             return Err(KvError::OnlyPlain);
@@ -489,7 +490,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         if ends_with_run(&item, self.cx.now) {
             self.state.record_ephemeral_writer(version.writer());
         }
-        // A maintenance write preserves the remaining TTL, which may still be based on the wall clock.
+        // A background write that retires writers or purges counters preserves the key's remaining TTL, which may still
+        // be based on the wall clock.
         if !self.is_maintenance {
             self.state.wall_clock_expiries.remove(&key);
         }
@@ -580,8 +582,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
                 content.delete_expired(pen, &|other| !may_be_running(&self.cx, *other));
             }
             change(content, pen);
-            // If the write keeps a plain value that has a TTL, give that value a new version. A member that misses this
-            // write will treat the old version as deleted once the TTL elapses.
+            // If the write leaves a plain value with a TTL in place, give that value a new version. This is needed
+            // because a member that misses this write will treat the old version as deleted once the TTL elapses.
             if expiring_value.is_some() && first_value(content) == expiring_value {
                 content.register().renew(pen);
             }
@@ -593,8 +595,9 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
     /// Fails if `writer` is new and the limit on writers has been reached.
     ///
-    /// Other members accept some writers beyond this limit. A deletion, or a write while a ledger (see `retire`) is
-    /// pending, may use half of those extra slots, because deletions and ledgers eventually free writer slots.
+    /// Other members accept some writers beyond this limit. Half of that headroom is available to deletions, and to
+    /// writes made while a key is waiting to be compacted (see `retire`), because deletions and compaction eventually
+    /// let writers be retired.
     fn check_writer_capacity(&self, writer: Identity, is_deletion: bool) -> Result<(), KvError> {
         let max = max_writers_for_local_write(self.cx.config);
         let frees_slots = is_deletion;

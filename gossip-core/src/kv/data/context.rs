@@ -31,8 +31,10 @@ pub(crate) fn max_writers_for_local_write(config: &Config) -> usize {
     config.kv.max_writers.saturating_add(config.membership.max_members)
 }
 
-/// The set of writes that this node has seen. Members exchange and compare only the writes of *active* writers. A
-/// writer is *retired* instead of active if the retirement records list all of its writes that this node has seen.
+/// The set of writes that this node has seen.
+///
+/// Members exchange and compare only the writes of *active* writers. A writer becomes *retired* once the replicated
+/// retirement records (see `retire`) list every write that this node has seen from it.
 #[derive(Debug, Default)]
 pub(crate) struct Context {
     dots: gossip_crdt::Context<Identity>,
@@ -40,7 +42,7 @@ pub(crate) struct Context {
     /// Whether retired writers are kept active. This is needed while a member that does not support retirement is
     /// present, because that member would otherwise resend their writes indefinitely.
     keeps_retired: bool,
-    /// Whether writes of a retired writer have been received since this flag was last cleared.
+    /// Whether this node has received writes of a retired writer since this flag was last cleared.
     pub(in crate::kv) was_offered_retired: bool,
     fingerprint: u64,
     /// The total number of counter ranges across all writers.
@@ -79,7 +81,8 @@ impl Context {
         !self.records.all.is_empty() && self.runs(dot.writer).is_empty() && self.records.runs(dot.writer).contains(dot)
     }
 
-    /// Applies the retirement records from index `first` onwards to the active writers.
+    /// Marks as seen the writes of active writers that the retirement records list, starting with the record at index
+    /// `first`.
     pub(crate) fn apply_records(&mut self, key: &ClusterKey, first: usize) {
         let mut next = self.writers_after(None).next().map(|(writer, _)| writer);
         while let Some(writer) = next {

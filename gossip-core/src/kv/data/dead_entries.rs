@@ -103,7 +103,7 @@ impl DeadEntries {
         self.checks.first().filter(|(at, _)| *at <= now).and_then(|(_, number)| self.at(*number))
     }
 
-    /// Reschedules the earliest tombstone check to `until`.
+    /// Postpones the earliest scheduled garbage collection check of a tombstone until `until`.
     pub(super) fn postpone(&mut self, until: Instant) {
         let Some((at, number)) = self.checks.first().copied() else { return };
         self.checks.remove(&(at, number));

@@ -44,7 +44,8 @@ struct Chunk {
     present: u64,
     /// Bitmap of the present counters that belong to tombstones or expired entries.
     deleted: u64,
-    /// For each present counter in ascending order, the slot of its key or the sequence number of its dead entry.
+    /// Where to find the key of each write in `present`, in counter order: the key's slot in the store's index or, for
+    /// a tombstone or an expired entry, its sequence number.
     places: SmallVec<[u32; 4]>,
 }
 

@@ -177,7 +177,7 @@ impl StoredItem {
         }
     }
 
-    /// Returns the item's latest writes, and all earlier ones that still contribute to its content.
+    /// Returns the key's latest writes, and all earlier ones that still contribute to its content.
     pub(crate) fn dots(&self) -> SmallVec<[Dot<Identity>; 2]> {
         match self {
             Self::Plain { .. } | Self::Successor(_) => self.heads(),

@@ -33,8 +33,8 @@ use crate::wire::kv::{Entry, State};
 /// Minimum time between two `ClockSkew` events.
 const SKEW_EVENT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The bytes that each write may add to an item in addition to its value: its dot and, for a counter, its writer's
-/// total.
+/// The metadata, in bytes, that each write may add to a key on top of its value: the write's version and, for a
+/// counter, the writer's running total.
 const MAX_OVERHEAD_PER_WRITE: usize = 64;
 
 /// The result of merging another member's state of a key.
@@ -44,7 +44,8 @@ pub(in crate::kv) enum JoinOutcome {
     Changed,
     /// The other member's item had nothing that this node needs to store.
     Unchanged,
-    /// The item was not stored, because its owner's signature could not be verified, or earlier writes are missing.
+    /// The item was not stored, because the signature of the key's owner could not be verified, or because earlier
+    /// writes are missing.
     Rejected,
     /// The item was not stored, because it exceeds a limit.
     Exceeds(ExceededLimit),
@@ -140,7 +141,7 @@ impl<P: Peer> KvState<P> {
         let mut before = self.store.open(key).unwrap_or_default();
 
         // If an expired key has been written again, its expired content must not be merged back in. A write that renews
-        // the key is unaffected, because it carries its own copy of the content.
+        // the key's TTL loses nothing, because it carries its own copy of the content.
         let mut expired = Item::default();
         if is_superseded_by(&before, incoming, cx.now) {
             self.drop_and_doubt(cx, key);
@@ -149,7 +150,8 @@ impl<P: Peer> KvState<P> {
             self.mark_discarded(cx, incoming);
             return JoinOutcome::Unchanged;
         }
-        // If this node has deleted a signed key that it owns, writes from its earlier runs must not resurrect the key.
+        // If this node owns the key, signs it and has deleted it, writes from before a restart must not resurrect the
+        // key.
         self.own.keep_deleted(cx.me.id, key, &mut before, incoming);
 
         for stamp in incoming.stamps() {
@@ -169,9 +171,9 @@ impl<P: Peer> KvState<P> {
         }
 
         if after.heads().is_empty() {
-            // No head survived the join, because each was superseded by a newer write that has not arrived yet. The
-            // item may still hold older values, but only the newer write can tell which of them were removed. Clear the
-            // item; the surviving values will arrive again with that write.
+            // The merge left the key without a latest write, because a newer write that has not arrived yet superseded
+            // them all. The item may still hold older values, but only that newer write can tell which of them were
+            // removed. Clear the item; the surviving values will arrive again with that write.
             let outcome = self.commit(cx, key, &before, Item::default());
             for dot in &after.dots() {
                 self.doubt_skipped((dot.writer, dot.counter, dot.counter));
@@ -183,12 +185,12 @@ impl<P: Peer> KvState<P> {
         self.commit(cx, key, &before, after)
     }
 
-    /// Returns the join of two states of a key.
+    /// Returns the result of merging two states of a key (their CRDT join).
     fn joined(&self, cx: &Cx<'_, P>, local: &Item, incoming: &Item) -> Item {
         let mut item = local.clone();
-        // Pruning removes the writers whose writes have all been superseded. It requires all heads to be stable, and a
-        // newly received head is not stable yet. Prune before the join as well as after it, or a frequently written key
-        // would accumulate every generation that ever wrote it.
+        // An item keeps a history of superseded writes, which can be pruned only once every member has seen the item's
+        // latest writes. That is not yet true of a write that has just arrived, so prune before the merge as well as
+        // after it. Otherwise a frequently written key would accumulate every writer that ever wrote it.
         self.prune_stable(&mut item);
         // The context prevents a deleted key from being resurrected. Simulations can disable this safeguard to
         // demonstrate its effect.
@@ -197,12 +199,12 @@ impl<P: Peer> KvState<P> {
         item.join(&known_context, incoming);
         self.prune(&mut item);
 
-        // If the local key was deleted but the incoming content survives that deletion, use the incoming TTL, even if
-        // the join added no new head.
+        // If the key was deleted locally but the incoming content survives that deletion, use the incoming TTL, even if
+        // the merge did not add to the key's latest writes.
         if !local.is_visible() && incoming.is_visible() && item.is_visible() {
             item.expires = incoming.expires;
         }
-        // Items with the same heads were written with the same TTL. If only the incoming item has expired, this node's
+        // Two items with the same latest writes have the same TTL. If only the incoming item has expired, this node's
         // clock may have been paused, so expire the local item too.
         if is_expired_entry(incoming, cx.now) && item.heads() == incoming.heads() {
             item.expires = Some(item.expires.map_or(cx.now, |at| at.min(cx.now)));
@@ -211,31 +213,31 @@ impl<P: Peer> KvState<P> {
         item
     }
 
-    /// Returns the causal context for joining `incoming`, which consists of the writes in `incoming` that this node
-    /// already knows about. The join treats those writes as superseded unless `local` still holds them.
+    /// Returns the writes in `incoming` that this node already knows about, as the causal context for a merge. The
+    /// merge treats those writes as superseded unless `local` still holds them.
     pub(in crate::kv) fn known_context(&self, local: &Item, incoming: &Item) -> Context<Identity> {
         let dots = incoming.dots().into_iter().filter(|dot| local.covers(dot) || self.is_resolved(dot));
         #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
         let mut known_context: Context<Identity> = dots.collect();
-        // In a counter, a writer's latest total includes its earlier totals. If this node does not have an incoming
-        // total, the local copy may merely have expired. The total is obsolete only if a deletion has removed its
-        // *start record*, which marks where the writer began counting.
+        // A counter stores a running total for each writer, and a *start record* that marks where the writer began
+        // counting. An incoming total that this node has seen but no longer stores may merely have expired here. Treat
+        // the total as obsolete only if a deletion has removed its start record.
         #[cfg(feature = "values")]
         incoming.content().each_total(&mut |total, start| {
             let Some(start) = start.filter(|_| !local.covers(total)) else { return };
             if !self.is_resolved(start) || self.store.holds(start) {
                 known_context.remove(total);
             } else if !known_context.contains(total) && !local.covers(start) {
-                // A deletion removed the start record, but the record of that deletion has since expired. Accept the
-                // start record again, or an older deletion would be applied to this total.
+                // A deletion removed the start record of this counter total, but the record of that deletion has since
+                // expired. Accept the start record again, or an older deletion would be applied to the total.
                 known_context.remove(start);
             }
         });
         known_context
     }
 
-    /// Marks as seen each write of `item` that `newer` either contains or has superseded. The superseded writes are
-    /// also removed from the writes in doubt.
+    /// Adds to the causal context each write of `item` that `newer` either contains or has superseded. The superseded
+    /// writes are also removed from `doubts`, because `newer` proves that they are obsolete.
     fn mark_covered(&mut self, cx: &Cx<'_, P>, item: &Item, newer: &Item) {
         let mut covered = item.dots();
         covered.retain(|dot| newer.covers(dot));
@@ -243,7 +245,8 @@ impl<P: Peer> KvState<P> {
         self.resolve_superseded(&covered, newer);
     }
 
-    /// Clears the doubt about each write in `dots` that `newer` no longer references.
+    /// Removes from `doubts` each write in `dots` that `newer` no longer contains, because the write is now known to be
+    /// superseded.
     fn resolve_superseded(&mut self, dots: &[Dot<Identity>], newer: &Item) {
         if dots.iter().any(|dot| self.doubts.contains(dot)) {
             let referenced: Context<Identity> = newer.dots().into_iter().collect();
@@ -278,9 +281,10 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Discards the history of an item whose heads are all stable, because the causal context is then enough to reject
-    /// the superseded writes. History that covers writes in `doubts.skipped` is kept, because this node would otherwise
-    /// accept those writes again.
+    /// Discards an item's history of superseded writes once every member has seen the item's latest writes.
+    ///
+    /// The causal context is then enough to reject the superseded writes. The exception is a write in `doubts.skipped`,
+    /// which this node would accept again, so the history that covers such a write is kept.
     fn prune_stable(&self, item: &mut Item) {
         item.prune(|_| false);
         let has_heads_and_past = !item.heads().is_empty() && item.past().next().is_some();
@@ -289,7 +293,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Emits the event for a join that turned `before` into `after`, unless heads and content are both unchanged.
+    /// Emits the event for a merge that turned `before` into `after`, unless the key's latest writes and content are
+    /// both unchanged.
     fn emit_join_event(&self, cx: &mut Cx<'_, P>, key: &Key, before: &Item, after: &Item) {
         let visibility = Visibility { before: is_readable(before, cx.now), after: is_readable(after, cx.now) };
         if visibility.before == visibility.after
@@ -299,13 +304,15 @@ impl<P: Peer> KvState<P> {
             return;
         }
 
-        // The event reports the write that caused the change, or the key's latest write if the join added no head.
+        // The event reports the write that caused the change or, if the merge added no new latest write, the existing
+        // one.
         let new_head = after.heads().iter().find(|head| before.heads().binary_search(head).is_err());
         let Some(head) = new_head.or(before.heads().last()).or(after.heads().last()) else { return };
         self.emit_key_event(cx, key, Version::from(head), visibility);
     }
 
-    /// Replaces the key's item, and resolves any doubts about the writes that the key no longer references.
+    /// Replaces the key's item. Writes that the key no longer contains are now known to be superseded, so they are
+    /// removed from `doubts`.
     pub(in crate::kv) fn store_item(&mut self, cx: &Cx<'_, P>, key: &Key, mut item: Item) {
         start_age(&mut item, cx.now);
         if !self.doubts.is_empty() {
@@ -387,7 +394,8 @@ impl<P: Peer> KvState<P> {
     }
 }
 
-/// Whether `expired` is an expired entry and `other` is an unexpired state with writes that `expired` does not cover.
+/// Whether a key was written again after it expired: `expired` is the expired state, and `other` is an unexpired state
+/// with writes that `expired` has neither stored nor superseded.
 fn is_superseded_by(expired: &Item, other: &Item, now: Instant) -> bool {
     is_expired_entry(expired, now)
         && !is_expired_entry(other, now)

@@ -16,7 +16,7 @@ pub(in crate::kv) const THIS_RUN: Duration = Duration::from_millis(1 << 47);
 const DELETED: Duration = Duration::from_millis(1 << 46);
 /// A reserved TTL is still recognised after it has counted down by this much, which is about 140 years.
 const TOLERANCE: Duration = Duration::from_millis(1 << 42);
-/// The minimum age at which a deletion is sent to other members with its age. Younger deletions are sent without it.
+/// A deletion that is at least this old is replicated together with its age. The age of a younger one is omitted.
 const MIN_AGE: Duration = Duration::from_secs(30);
 
 fn is_reserved(item: &Item, lifetime: Duration, now: Instant) -> bool {
@@ -41,8 +41,8 @@ pub(in crate::kv) fn is_readable(item: &Item, now: Instant) -> bool {
     item.is_visible() && !is_expired_entry(item, now)
 }
 
-/// Starts tracking the age of a deleted item, unless it is already tracked. Clears the age if the item has a value
-/// again.
+/// Starts measuring the time since a key was deleted, unless that has already started. Stops measuring if the key has a
+/// value again.
 pub(in crate::kv) fn start_age(item: &mut Item, now: Instant) {
     let has_age = is_reserved(item, DELETED, now);
     if has_age == item.is_visible() {

@@ -10,8 +10,8 @@ use crate::identity::Identity;
 
 /// The memory overhead of each write in a set, map or counter, in addition to its encoded size.
 const DOT_BYTES: usize = 192;
-/// The number of superseded writers in a key's history that the memory estimate ignores, because members prune that
-/// history at different times.
+/// A key keeps a history of the writers whose writes it has superseded. The memory estimate ignores this many of them,
+/// because members prune that history at different times.
 const FREE_PAST_WRITERS: usize = 2;
 
 /// The space used by keys that have content. `bytes` is 0 unless memory accounting is enabled.
@@ -32,7 +32,8 @@ pub(super) fn memory_of(key: &Key, item: &Item) -> usize {
     KEY_SLOT_BYTES + content + item.past().count().saturating_sub(FREE_PAST_WRITERS) * size_of::<Dot<Identity>>()
 }
 
-/// Returns the number of writes that an item references. A counter total and its start record count as one write.
+/// Returns the number of writes that an item consists of. In a counter, a writer's total and the record of where that
+/// writer began counting are counted as one write.
 fn counted_writes(item: &Item) -> usize {
     #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
     let mut writes = item.dots().len();

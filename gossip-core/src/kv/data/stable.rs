@@ -24,22 +24,25 @@ const MAX_HISTORY: usize = 64;
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Stability {
-    /// The number of the current state. `history` holds the fingerprints and numbers of the most recent states.
+    /// The sequence number of this replica's current state, which increases whenever the replica's fingerprint changes.
+    /// `history` holds the fingerprints and sequence numbers of the most recent states.
     number: u64,
     history: VecDeque<(u64, u64)>,
-    /// The number of the latest state that each member is known to have reached.
+    /// For each member, the sequence number of the latest local state whose writes the member is known to have seen.
     seen: BTreeMap<Identity, u64>,
-    /// The sequence number and version vector of the state that will become stable next, once all members have reached
-    /// it.
+    /// The sequence number and version vector of an earlier state of this replica. That state becomes stable once every
+    /// member has seen all of its writes.
     next: Option<(u64, BTreeMap<Identity, u64>)>,
-    /// The version vector of the latest state that all members have reached. `reached` is the number of that state.
+    /// The version vector of the writes that every member has seen. `reached` is the sequence number of the replica
+    /// state that it describes.
     stable: BTreeMap<Identity, u64>,
     reached: u64,
     /// When `next` was captured. `reached_began` is when the latest stable state was captured.
     began: Instant,
     reached_began: Instant,
-    /// The members that had still not reached `next` when `membership.forget_after` had elapsed. From then on, only
-    /// these members are awaited, because a continuous stream of new members would otherwise block stability forever.
+    /// The members that had still not seen all writes in `next` after `membership.forget_after`. From then on, this
+    /// node waits only for these members, because a continuous stream of new members would otherwise keep the writes
+    /// from ever becoming stable.
     awaited: Option<BTreeMap<Identity, u64>>,
     checked_at: Instant,
     /// The last time at which a member was absent, meaning that it was down, had left or had only just joined.
@@ -60,7 +63,8 @@ impl Stability {
         self.stable.get(&writer).copied().unwrap_or(0)
     }
 
-    /// Whether all members have reached the current state, or one that was captured after `time`.
+    /// Whether all members have caught up with this replica, either with its current state or with a state captured
+    /// after `time`.
     pub(in crate::kv) fn have_all_synced_since(&self, time: Instant) -> bool {
         self.reached_began > time || self.reached == self.number
     }
@@ -73,8 +77,9 @@ impl Stability {
 
     /// Records how many members are known and how many are alive, in order to detect absent members.
     ///
-    /// A state can become stable without confirmation from absent members. If expired entries are waiting to be purged
-    /// when the last absence ends, this function starts a new state, which the returning members must also confirm.
+    /// A state of the replica can become stable without confirmation from absent members. If expired entries are
+    /// waiting to be purged when the last absence ends, the state therefore gets a new sequence number, so that the
+    /// returning members must confirm it too.
     fn record_members(&mut self, now: Instant, known: usize, live: usize, has_expired_entries: bool) {
         let were_keys_waiting = self.has_absence && has_expired_entries;
         self.has_absence = known > live || live > self.live_members.max(1);
@@ -92,8 +97,8 @@ impl Stability {
         self.history.iter().any(|(history, _)| *history == summary)
     }
 
-    /// Records that a member has reached the state in `next` if its context page includes all writes of that state.
-    /// This is needed under continuous writes, when the member's fingerprint may never match.
+    /// Records that a member has caught up with the state in `next`, if a page of the member's causal context includes
+    /// all writes of that state. This is needed under continuous writes, when the member's fingerprint may never match.
     pub(in crate::kv) fn record_context_page(&mut self, member: Identity, page: &ContextPage<'_>) {
         let Some((number, awaited)) = &self.next else { return };
         let mut listed = page.writers.iter();
@@ -125,7 +130,7 @@ impl Stability {
         }
     }
 
-    /// Starts a new state if the fingerprint has changed.
+    /// Gives the replica's state a new sequence number if its fingerprint, `summary`, has changed.
     fn advance(&mut self, summary: u64) {
         if self.history.back().map_or(0, |(last, _)| *last) != summary {
             self.number += 1;
@@ -144,8 +149,8 @@ impl<P: Peer> KvState<P> {
         self.stability.advance(summary);
     }
 
-    /// Makes the state in `next` the stable state if all members have reached it. Members that have left or were
-    /// removed from the member list are ignored.
+    /// Marks the writes in `next` as stable if all members have seen them. Members that have left or were removed from
+    /// the member list are ignored.
     pub(in crate::kv) fn update_stability(&mut self, cx: &Cx<'_, P>) {
         self.record_fingerprint();
         let me = cx.me.id;

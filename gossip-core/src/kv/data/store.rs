@@ -38,7 +38,7 @@ pub(crate) struct Store {
     /// The items of the keys in `index`, indexed by slot.
     items: Vec<Option<StoredItem>>,
     dead_entries: DeadEntries,
-    /// Maps each write that a key references to that key. No data is retained for other writes.
+    /// Maps each write that is still part of a key to that key. Nothing is stored about other writes.
     dot_index: DotIndex,
     /// The number of writes referenced by keys in `index`. `expired_writes` is the same count for expired entries.
     indexed_writes: usize,
@@ -50,7 +50,8 @@ pub(crate) struct Store {
     deleted_sum: u64,
     /// The number of keys that are visible to the application.
     live: usize,
-    /// The number of keys in `index` that are deleted but still record counter totals.
+    /// The number of keys in `index` that are deleted, but must still remember how much each writer had added to a
+    /// counter.
     deleted_counters: usize,
     reserved: Size,
     revision: u64,
@@ -101,7 +102,8 @@ impl Store {
         Size { keys: self.index.len(), bytes: self.content_bytes.map_or(0, |bytes| bytes + writers * WRITER_BYTES) }
     }
 
-    /// Returns the part of [`Self::size`] that is used by reserved keys.
+    /// Returns the part of [`Self::size`] that is used by reserved keys, which tasks, the committee and access control
+    /// depend on.
     pub(crate) fn reserved(&self) -> Size {
         self.reserved
     }
@@ -130,7 +132,7 @@ impl Store {
         &self.dead_entries
     }
 
-    /// Reschedules the earliest tombstone check to `until`.
+    /// Postpones the earliest scheduled garbage collection check of a tombstone until `until`.
     pub(crate) fn postpone_check(&mut self, until: Instant) {
         self.dead_entries.postpone(until);
     }
@@ -176,7 +178,7 @@ impl Store {
         self.view(key).map(Cow::into_owned)
     }
 
-    /// Returns the writes that a key references, even if it is deleted or expired.
+    /// Returns the writes that make up a key's current state, even if the key is deleted or expired.
     pub(crate) fn dots(&self, key: &Key) -> SmallVec<[Dot<Identity>; 2]> {
         self.get(key).map_or_else(|| self.open(key).unwrap_or_default().dots(), StoredItem::dots)
     }
@@ -199,7 +201,7 @@ impl Store {
         Some((counter, if self.dead_entries.at(number)?.is_expired_entry { Fate::Dropped } else { Fate::Gone }))
     }
 
-    /// Returns the number of writes that keys reference, excluding tombstones.
+    /// Returns the number of writes that are still part of a key, excluding tombstones.
     pub(crate) fn referenced_writes(&self) -> usize {
         self.indexed_writes + self.expired_writes
     }
@@ -240,8 +242,8 @@ impl Store {
         dot_index.filter(move |(counter, _, item)| !item.shows_any(writer, first, *counter))
     }
 
-    /// Like [`Self::written`], but returns wire entries without copying, and stops at the first key that is not a
-    /// single plain value.
+    /// Like [`Self::written`], but returns the keys in wire format without copying them, and stops at the first key
+    /// that holds anything other than a single plain value.
     pub(crate) fn written_plain(&self, writer: Identity, first: u64, last: u64) -> impl Iterator<Item = Entry<'_>> {
         self.dot_index.range(writer, first, last).map_while(move |(counter, place)| {
             let Location::Live(slot) = place else { return None };
@@ -493,8 +495,8 @@ impl Store {
         dots.iter().fold(0, |sum, dot| sum.wrapping_add(self.hashes.head(dot.writer, dot.counter)))
     }
 
-    /// Returns the byte string that identifies a key's state in the reconciliation index. `dots` are the writes
-    /// that the key references, and the first `heads` of them are its heads.
+    /// Returns the byte string that identifies a key's state in the set reconciliation index. `dots` are the writes
+    /// that make up the key, and the first `heads` of them are its latest writes.
     fn version_of(&self, dots: &[Dot<Identity>], heads: usize) -> SmallVec<[u8; 64]> {
         let mut version = SmallVec::new();
         let (heads, others) = dots.split_at(heads);

@@ -81,8 +81,8 @@ impl<P: Peer> KvState<P> {
         self.ensure_capacity_for_growth(cx, origin, growth, usize::from(!self.store.contains(key)))
     }
 
-    /// Fails if the keys with content cannot grow by `growth`. `unknown_keys` is the number of new keys that do not
-    /// replace a dead entry.
+    /// Fails if the store has no capacity for `growth`. `unknown_keys` is the number of new keys that do not replace a
+    /// tombstone or an expired entry.
     pub(in crate::kv) fn ensure_capacity_for_growth(
         &mut self,
         cx: &Cx<'_, P>,
@@ -99,8 +99,8 @@ impl<P: Peer> KvState<P> {
         let mut max_entries = cx.config.kv.max_entries;
         let mut used = self.store.size();
         if origin == WriteOrigin::Remote {
-            // Do not count reserved keys against the limits, because they may not have been in the writer's store yet
-            // when it made this write.
+            // Do not count reserved (system) keys against the limits for a remote write. The member that made the write
+            // may not have had those keys yet, so it could not leave space for them.
             max_entries = max_entries.saturating_add(self.store.reserved().keys.min(max_reserved_keys(cx)));
             used.bytes -= self.store.reserved().bytes.min(cx.budget.keys / 16);
         }
@@ -111,8 +111,8 @@ impl<P: Peer> KvState<P> {
             return Err(KvError::OverBudget { max: cx.budget.keys });
         }
 
-        // Evict dead entries to free space. Any that could not be evicted are deletions that have not been replicated
-        // yet.
+        // Evict tombstones and expired entries to free space. Any that cannot be evicted are deletions that have not
+        // been replicated yet.
         self.trim_dead_entries(cx, unknown_keys);
         if unknown_keys > 0 && self.store.len() + unknown_keys > max_entries {
             return Err(KvError::Full { max: max_entries });
@@ -123,8 +123,11 @@ impl<P: Peer> KvState<P> {
         Ok(())
     }
 
-    /// Whether a reserved key fits in the space set aside for such keys, which is 1/16 of the budget and is available
-    /// even if the store is full. There is only one shared reserved key, and it always fits.
+    /// Whether a reserved key, which tasks, the committee or access control depend on, fits in the space set aside for
+    /// such keys.
+    ///
+    /// That space is 1/16 of the budget and is available even if the store is full. Only one reserved key has no owner,
+    /// and it always fits.
     fn has_reserved_capacity(&self, cx: &Cx<'_, P>, key: &Key, growth: Size) -> bool {
         let used = self.store.reserved();
         let shared_bytes = if key.scope() == Scope::Shared { cx.budget.value } else { 0 };
@@ -132,8 +135,8 @@ impl<P: Peer> KvState<P> {
         (used.keys + growth.keys <= max_reserved_keys(cx) || shared_bytes > 0) && used.bytes + growth.bytes <= max_bytes
     }
 
-    /// Evicts the oldest dead entries until the store is within its limits and has capacity for `extra_keys` more
-    /// keys.
+    /// Evicts the oldest tombstones and expired entries until the store is within its limits and has capacity for
+    /// `extra_keys` more keys.
     pub(in crate::kv) fn trim_dead_entries(&mut self, cx: &Cx<'_, P>, extra_keys: usize) {
         while self.store.len() + extra_keys > cx.config.kv.max_entries || self.store.memory() > cx.budget.keys {
             if !self.evict_oldest(cx, 1, &|_| true) {
@@ -142,9 +145,11 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Evicts up to `count` of the oldest dead entries whose heads all satisfy `selects`, and returns whether any
-    /// were evicted. A deletion is retained until it has been sent, and while the application is waiting for its
-    /// acknowledgements.
+    /// Evicts up to `count` of the oldest tombstones and expired entries whose latest writes all satisfy `selects`.
+    /// Returns whether any were evicted.
+    ///
+    /// A tombstone is retained until the deletion has been sent, and while the application is waiting for
+    /// acknowledgements of the deletion.
     pub(in crate::kv) fn evict_oldest(
         &mut self,
         cx: &Cx<'_, P>,

@@ -28,10 +28,11 @@ use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// A key counts as close to needing a ledger if it has fewer than this many bytes left to grow, or less than half of
-/// `kv.max_value`.
+/// A key that nears `kv.max_value` will soon need a ledger, the compact form of retired writers' counter totals. A key
+/// counts as near the limit if it can grow by less than this many bytes, or by less than half of `kv.max_value`.
 const MIN_LEDGER_DISTANCE: usize = 2048;
-/// Space is considered low once the number of deleted counters exceeds `kv.max_entries` divided by this number.
+/// Once the number of deleted counters exceeds `kv.max_entries` divided by this number, space is considered low and
+/// deleted counters are purged sooner.
 const ENTRIES_PER_DELETED_COUNTER: usize = 32;
 
 /// The other members that must confirm a deletion.
@@ -41,7 +42,7 @@ pub(super) enum Confirmers {
     All,
 }
 
-/// The conditions that determine the confirmers for all deleted counters in one key.
+/// The facts about a key and the store that determine which members must confirm the deletion of the key's counters.
 #[derive(Clone, Copy)]
 pub(super) struct PurgeConditions {
     pub(super) is_space_low: bool,
@@ -56,15 +57,16 @@ pub(super) fn is_bloated<P>(cx: &Cx<'_, P>, deleted: &[DeletedCount<Identity>]) 
     deleted.len() > 1 && bytes >= cx.config.kv.max_value.min(cx.budget.value) / 4
 }
 
-/// Whether `writer` is the current run of another member that has not left. That member may be down.
+/// Whether the process that writes as `writer` may still be running: it is the current generation of another member
+/// that has not left. That member may be marked as down.
 pub(in crate::kv) fn may_be_running<P: Peer>(cx: &Cx<'_, P>, writer: Identity) -> bool {
     let row = cx.table.find(writer.id).map(|index| cx.table.row(index)).filter(|_| writer.id != cx.me.id);
     row.is_some_and(|row| row.status != Status::Left && writer >= writer_of(row.member, 0))
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Evaluates the purge conditions for a key. `age` is the time since the whole key was deleted, or `None` if it has
-    /// not been deleted.
+    /// Collects the facts that determine who must confirm the deletion of a key's counters. `age` is the time since the
+    /// whole key was deleted, or `None` if it has not been deleted.
     pub(super) fn conditions(
         &self,
         content: &Content,
@@ -90,8 +92,8 @@ impl<P: Peer> KvMut<'_, P> {
     /// confirmations.
     pub(super) fn confirmers(&self, count: &DeletedCount<Identity>, conditions: PurgeConditions) -> Option<Confirmers> {
         let PurgeConditions { is_space_low, is_near_ledger, is_past_horizon } = conditions;
-        // If a ledger is involved, wait for the retirement horizon, because a member that is no longer in the member
-        // list may also write a ledger.
+        // If the counter has or may soon get a ledger (the totals of retired writers), wait for `HORIZON` to pass. A
+        // member that is no longer in the member list cannot be asked to confirm, but may still write a ledger.
         let mut needs_horizon = count.has_ledger || is_near_ledger && !is_space_low;
         let mut needs_all = is_near_ledger || !is_space_low;
         let mut running = Vec::new();

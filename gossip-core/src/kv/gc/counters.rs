@@ -27,23 +27,25 @@ use crate::time::Instant;
 use crate::wire::kv::inquiry::{Inquiry, KeyHeads};
 use crate::wire::{List, NoSpace, Writer};
 
-/// The interval between scans for deleted counters, and between requests to the same confirmer.
+/// The interval between scans for deleted counters, and between confirmation requests to the same member.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The minimum age of a deletion before it is purged, unless space is low.
 const MIN_AGE: Duration = Duration::from_secs(10);
 /// The mean interval, across the whole cluster, between takeover scans, in which a member also tries to purge counters
 /// that other members deleted.
 const TAKEOVER_INTERVAL: Duration = Duration::from_secs(10);
-/// A confirmer that ignores this many requests is not queried again for `UNRESPONSIVE_BACKOFF`. Versions up to
-/// 0.1.4 never respond.
+/// A member that ignores this many confirmation requests is not queried again for `UNRESPONSIVE_BACKOFF`. Versions up
+/// to 0.1.4 never respond.
 const MAX_ATTEMPTS: u8 = 6;
 const UNRESPONSIVE_BACKOFF: Duration = Duration::from_secs(60);
-/// Maximum number of keys examined per scan. `MAX_QUERIED` is the maximum number of confirmers queried concurrently.
+/// Maximum number of keys examined per scan for deleted counters. `MAX_QUERIED` is the maximum number of members that
+/// are asked for confirmation concurrently.
 const MAX_SCANNED: usize = 256;
 const MAX_QUERIED: usize = 64;
-/// Maximum number of heads per key in a request.
+/// Maximum number of concurrent latest writes (heads) that a confirmation request lists for one key.
 const MAX_HEADS: usize = 16;
-/// The encoded size of a key in a request, excluding its name and heads. `HEAD_BYTES` is the size of each head.
+/// The encoded size of a key in a confirmation request, excluding its name and its latest writes. `HEAD_BYTES` is the
+/// size of each of those writes.
 const KEY_BYTES: usize = 4;
 const HEAD_BYTES: usize = 32;
 
@@ -53,22 +55,24 @@ pub(in crate::kv) struct Purger {
     keys: BTreeSet<Key>,
     /// The last key that the current scan has examined.
     scan_cursor: Option<Key>,
-    /// Whether the current scan includes other members' deletions. `takeover_at` is when the next such scan starts.
+    /// Whether the current scan also covers counters that other members deleted. `takeover_at` is when the next such
+    /// scan starts.
     takes_over: bool,
     takeover_at: Instant,
     due: Instant,
     /// The sequence number of the outstanding request. `checks` lists the keys in it.
     number: u32,
     checks: Vec<PendingPurge>,
-    /// The confirmers that have not responded yet, each with the number of requests sent to it. A confirmer is
-    /// identified by its id and generation, because a restarted member cannot confirm on behalf of its previous run.
+    /// The members that have not responded to the confirmation request yet, each with the number of requests sent to
+    /// it. A member is identified by its id and generation, because a restarted member cannot confirm on behalf of its
+    /// previous process.
     unanswered: Vec<(Identity, u8)>,
-    /// The number of other members, excluding those that had left, when the request was created.
+    /// The number of other members, excluding those that had left, when the confirmation request was created.
     members: usize,
     silent_until: BTreeMap<Identity, Instant>,
 }
 
-/// The confirmation state of one key in the outstanding request.
+/// A key whose deleted counters will be purged once the required members have confirmed the deletion.
 #[derive(Debug)]
 struct PendingPurge {
     key: Key,
@@ -76,7 +80,7 @@ struct PendingPurge {
     /// For each deleted counter in the key, its writes and the members that must confirm its deletion.
     counts: Vec<(Context<Identity>, Confirmers)>,
     confirmed_by: BTreeSet<NodeId>,
-    /// The heads reported by the members in `confirmed_by`.
+    /// The key's latest writes, as reported by the members in `confirmed_by`.
     their_heads: BTreeSet<Dot<Identity>>,
 }
 
@@ -137,7 +141,8 @@ impl<P: Peer> KvState<P> {
         Ok(())
     }
 
-    /// Responds to a confirmation request, listing the keys whose heads this node has merged.
+    /// Responds to a request to confirm counter deletions. The response lists the keys for which this node has merged
+    /// all of the requester's latest writes.
     pub(super) fn confirm_heads(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -148,7 +153,7 @@ impl<P: Peer> KvState<P> {
         let has_merged = |listed: &KeyHeads<'_>| {
             let covers = |head: &Dot<Identity>| match self.store.get(&key_of(listed)) {
                 Some(StoredItem::Rich(item)) => item.covers(head),
-                // Confirm, because this node holds no counter total for the key, or only an expired one.
+                // Confirm the deletion: this node holds either no counter for the key or only an expired one.
                 _ => true,
             };
             heads_of(listed).is_some_and(|heads| heads.iter().all(covers))
@@ -173,7 +178,7 @@ impl<P: Peer> KvState<P> {
         Ok(())
     }
 
-    /// Handles a confirmer's response.
+    /// Handles a member's response to a request to confirm counter deletions.
     pub(super) fn handle_confirmation(
         &mut self,
         cx: &Cx<'_, P>,
@@ -195,8 +200,8 @@ impl<P: Peer> KvState<P> {
                 check.their_heads.extend(heads);
             }
         }
-        // Purge immediately only if this node has seen all the heads that the confirmers reported. The latest writes to
-        // a frequently updated map may still be in flight.
+        // Purge immediately only if this node has seen all the writes that the confirming members reported. The latest
+        // writes to a frequently updated map may still be in flight.
         let has_all = |check: &PendingPurge| check.their_heads.iter().all(|head| self.context.contains(head));
         if purger.unanswered.is_empty() && purger.checks.iter().all(has_all) {
             purger.due = cx.now;
@@ -268,8 +273,8 @@ impl<P: Peer> KvMut<'_, P> {
             let Some(key) = purger.scan_cursor.clone() else { break };
             let Some(check) = self.pending_purge(key, &responsive) else { continue };
             if check.heads.len() > MAX_HEADS {
-                // Many members deleted the key concurrently. An empty write collapses their heads into one, so that the
-                // next scan can include the key.
+                // Many members deleted the key concurrently, so it has too many latest writes to list in a request. An
+                // empty write supersedes them all, so that the next scan can include the key.
                 self.write_purge(&check.key, &Context::new());
                 continue;
             }
@@ -291,8 +296,8 @@ impl<P: Peer> KvMut<'_, P> {
         self.state.purger.unanswered = rows.map(|index| (self.cx.table.row(index).member, 0)).collect();
     }
 
-    /// Returns the confirmation state for a key if this node should try to purge it now. `responsive` indicates for
-    /// each member whether it is expected to respond.
+    /// Prepares the purge of a key's deleted counters, or returns `None` if this node should not attempt it now.
+    /// `responsive` indicates for each member whether it is expected to respond to a confirmation request.
     fn pending_purge(&self, key: Key, responsive: &BTreeMap<NodeId, bool>) -> Option<PendingPurge> {
         let last_writer = self.state.store.get(&key)?.heads().last()?.writer.id;
         let is_own_deletion = last_writer == self.cx.me.id;

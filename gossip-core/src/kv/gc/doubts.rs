@@ -21,12 +21,12 @@ use crate::kv::repair::sync::Range;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// The minimum capacity of a list, in counter ranges, unless a memory budget lowers it.
+/// The minimum capacity of each `DoubtList`, in counter ranges, unless a memory budget lowers it.
 pub(super) const MIN_CAPACITY: usize = 16_384;
-/// The memory overhead of a writer in a list, expressed as an equivalent number of counter ranges.
+/// The memory overhead of each writer in a `DoubtList`, expressed as an equivalent number of counter ranges.
 const RUNS_PER_WRITER: usize = 4;
-/// A batch update rebuilds the list if the batch has at least this many ranges and the list is at most this many times
-/// larger than the batch.
+/// A batch update rebuilds a `DoubtList` from scratch if the batch has at least this many ranges and the list is at
+/// most this many times larger than the batch.
 const REBUILD_RATIO: usize = 64;
 
 #[derive(Debug)]
@@ -61,12 +61,12 @@ impl Doubts {
         self.skipped.contains(dot) || self.dropped.contains(dot)
     }
 
-    /// Whether either list contains a write by `writer`.
+    /// Whether `skipped` or `dropped` contains a write by `writer`.
     pub(in crate::kv) fn contains_writer(&self, writer: Identity) -> bool {
         self.lists().iter().any(|list| list.stretch(writer, 1) != (false, u64::MAX))
     }
 
-    /// Marks a write as resolved by removing it from both lists.
+    /// Removes a write from `skipped` and `dropped`, once this node stores the write or knows that it was superseded.
     pub(in crate::kv) fn remove(&mut self, dot: &Dot<Identity>) {
         for list in self.lists_mut() {
             if list.contains(dot) {
@@ -238,7 +238,8 @@ impl<P: Peer> KvState<P> {
         self.context.contains(dot) && (!self.doubts.contains(dot) || self.store.holds(dot))
     }
 
-    /// Grows the capacity of the lists with the store, so that they do not overflow if all keys expire simultaneously.
+    /// Grows the capacity of `doubts` with the store, so that it can record the writes of all keys if they expire
+    /// simultaneously.
     pub(in crate::kv) fn reserve_doubts(&mut self) {
         let needed = self.store.referenced_writes() + self.store.referenced_writers() * RUNS_PER_WRITER;
         for list in self.doubts.lists_mut() {
@@ -254,14 +255,16 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Marks writes as in doubt because they were added to the causal context without their data.
+    /// Records that these writes were added to the causal context without their data. Until this node has proof that
+    /// they were superseded, it accepts them if they arrive again.
     pub(in crate::kv) fn doubt_skipped(&mut self, range: Range) {
         self.reserve_doubts();
         self.doubts.skipped.insert(range);
         self.resolver.unsuccessful_rounds = 0;
     }
 
-    /// Marks the writes of a discarded item as seen. Any that were not already resolved are recorded as in doubt.
+    /// Adds the writes of a discarded item to the causal context. Those that this node neither stores nor knows to be
+    /// superseded are recorded in `doubts`, so that they are accepted if they arrive again.
     pub(in crate::kv) fn mark_discarded(&mut self, cx: &Cx<'_, P>, item: &Item) {
         for dot in &item.dots() {
             if !self.is_resolved(dot) {
@@ -271,7 +274,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Removes this node's copy of a key and marks its writes as in doubt, so that other members keep their copies.
+    /// Removes this node's copy of a key without deleting the key on other members. Its writes are recorded in
+    /// `doubts`, so that this node never reports them as superseded.
     pub(in crate::kv) fn drop_and_doubt(&mut self, cx: &Cx<'_, P>, key: &Key) {
         let mut dropped = Vec::new();
         self.drop_key(cx, key, &mut dropped);

@@ -42,8 +42,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Adopts the expiry time of `other`, another member's item for the key, if that time is earlier than the local one
-    /// and both items have the same heads.
+    /// Adopts the expiry time of `other`, another member's state of the key, if that time is earlier than the local one
+    /// and both states have the same latest writes.
     pub(in crate::kv) fn adopt_expiry(&mut self, cx: &Cx<'_, P>, key: &Key, other: &Item) {
         let Some(mut item) = self.store.view_unless_expired(key).map(Cow::into_owned).filter(Item::is_visible) else {
             return;

@@ -29,15 +29,17 @@ use crate::wire::kv::ContextPage;
 use crate::wire::kv::inquiry::{Fate, Inquiry, Run, Stretch};
 use crate::wire::{List, NoSpace, Writer, tag};
 
-/// The minimum interval between rounds. It doubles after each unsuccessful round, up to `MAX_DOUBLINGS` times.
+/// The minimum interval between rounds, in each of which this node asks one member whether certain writes were
+/// superseded. The interval doubles after each unsuccessful round, up to `MAX_DOUBLINGS` times.
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_DOUBLINGS: u32 = 7;
-/// A round with a member whose fingerprint differs transfers the whole causal context. To limit bandwidth, the round is
-/// delayed by this much per byte of the context.
+/// Querying a member whose fingerprint differs transfers the whole causal context. To limit bandwidth, such a round of
+/// queries is delayed by this much per byte of the context.
 const DELAY_PER_BYTE: Duration = Duration::from_millis(8);
-/// The number of timeouts, waiting either for a response or for the member's writes, after which a round is abandoned.
+/// A round of queries to a member is abandoned after this many timeouts, whether it was waiting for a response or for
+/// the member's writes.
 const MAX_ATTEMPTS: u8 = 6;
-/// A round stops sending status requests after this time.
+/// The maximum time for which one round keeps querying a member about the status of writes.
 const MAX_REQUEST_TIME: Duration = Duration::from_secs(60);
 /// Maximum number of counter ranges in a request.
 const MAX_RUNS: usize = 32;
@@ -66,13 +68,14 @@ pub(crate) enum Intent {
 #[derive(Debug)]
 pub(in crate::kv) struct DoubtResolver<P> {
     round: Option<Box<Round<P>>>,
-    /// When the last round ended or, if there are no skipped writes, when the last probe arrived. The delay before the
-    /// next round is measured from this time.
+    /// When the last round of queries ended or, if `doubts.skipped` is empty, when the last probe arrived. The delay
+    /// before the next round is measured from this time.
     idle_since: Instant,
-    /// The number of rounds started since a write was last skipped, which determines the backoff.
+    /// The number of rounds of queries started since a write was last added to `doubts.skipped`. It determines the
+    /// backoff.
     pub(super) unsuccessful_rounds: u32,
-    /// Whether the current packet indicates that its sender has writes in doubt. `has_read_inquiry` ensures that only
-    /// one inquiry section per packet is processed.
+    /// Whether the sender of the current packet has seen writes that it cannot prove were superseded.
+    /// `has_read_inquiry` ensures that only one `KV_INQUIRY` section per packet is processed.
     sender_doubts: bool,
     has_read_inquiry: bool,
 }
@@ -95,7 +98,7 @@ struct Round<P> {
     number: u32,
     /// The counter ranges whose status is still unknown, as a stack with the next range last.
     open: Vec<Run>,
-    /// The writes to remove from the skipped list once this node has seen all of the other member's writes.
+    /// The writes to remove from `doubts.skipped` once this node has seen all of the queried member's writes.
     settled: Context<Identity>,
     coverage: Coverage,
     began: Instant,
@@ -103,7 +106,7 @@ struct Round<P> {
     tries: u8,
 }
 
-/// Returns the counter ranges whose status to request, coalescing nearby ones.
+/// Returns the counter ranges of the writes in `skipped`, for a status request. Nearby ranges are coalesced.
 fn runs_of(skipped: &DoubtList) -> Vec<Run> {
     let mut runs: Vec<Run> = Vec::new();
     for half in skipped.halves() {
@@ -118,8 +121,9 @@ fn runs_of(skipped: &DoubtList) -> Vec<Run> {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Whether this node's probes must indicate that it has writes in doubt. Expired entries count as such, because the
-    /// fingerprint excludes them even though their writes have not been superseded.
+    /// Whether this node has seen writes that it cannot prove were superseded, which its probes must then indicate. The
+    /// writes of expired entries count too, because the fingerprint excludes them even though they have not been
+    /// superseded.
     pub(in crate::kv) fn has_doubts(&self) -> bool {
         !self.doubts.is_empty() || self.store.dead_entries().expired() > 0
     }
@@ -128,8 +132,8 @@ impl<P: Peer> KvState<P> {
         self.resolver.sender_doubts = true;
     }
 
-    /// Resolves doubts, or starts or continues a round, after a probe from `member`. `is_same` is true if the
-    /// member's fingerprint equals this node's.
+    /// Uses a probe from `member` to establish which writes in `doubts` were superseded, querying the member if the
+    /// probe alone does not prove it. `is_same` is true if the member's fingerprint equals this node's.
     pub(in crate::kv) fn resolve_doubts(&mut self, cx: &mut Cx<'_, P>, member: &P, is_same: bool) {
         if is_same && !self.resolver.sender_doubts && !self.doubts.is_empty() {
             self.doubts.lists_mut().into_iter().for_each(DoubtList::clear);
@@ -166,7 +170,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Finishes the current round if possible, and otherwise sends its next request if one is due.
+    /// Finishes the current round of status queries if possible, and otherwise sends its next request if one is due.
     fn continue_round(&mut self, cx: &mut Cx<'_, P>) {
         let Some(mut round) = self.resolver.round.take() else { return };
         self.resolver.idle_since = cx.now;

@@ -74,7 +74,7 @@ fn has_peers<P: Peer>(cx: &Cx<'_, P>) -> bool {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Whether another member may have renewed an expired key without this node's knowledge.
+    /// Whether another member may have renewed the TTL of a key that has expired here, without this node's knowledge.
     pub(in crate::kv) fn may_have_missed_renewal(&self, key: &Key, expired: &Item) -> bool {
         let Self { state, cx, .. } = self;
         if key.owner().is_some() {
@@ -84,13 +84,13 @@ impl<P: Peer> KvMut<'_, P> {
             return true;
         }
 
-        // A member that is down and has not seen the key's TTL must receive the deletion, or its older content would be
-        // merged back in when it returns. A member that has seen the TTL needs no deletion: its copy expires unless it
-        // renews the key.
+        // Decide whether members that are down need to receive a deletion of the expired content. A member that has not
+        // seen the write that set the TTL does, or its older content would be merged back in when it returns. A member
+        // that has seen that write does not, because its copy expires by itself unless it renews the key.
         let all_know_ttl = expired.heads().iter().all(|head| state.stability.is_stable(head));
-        // A member can be down for a day, and a busy key may be rewritten right after each expiry during that time. The
-        // copies on live members may expire slightly later than this node's copy, so a write soon after the expiry must
-        // still delete those copies.
+        // Copies on live members may expire slightly later than this node's copy, so a write soon after the expiry must
+        // still delete them, even while a member is down. This matters because a member can be down for a day, during
+        // which a busy key may be rewritten right after each expiry.
         let has_expired_everywhere = expired.expires.is_some_and(|at| cx.now.since(at) > max_silence(cx));
         let may_be_renewed_unseen = all_know_ttl && has_expired_everywhere && !cx.table.down().is_empty();
 
@@ -101,11 +101,11 @@ impl<P: Peer> KvMut<'_, P> {
         may_be_renewed_unseen || expired.dots().iter().any(is_writer_unreachable)
     }
 
-    /// Returns the salts (the random bits of the writer identity) for a write that drops an expired entry.
+    /// Returns the random bits of the writer identity (`Salts`) to use for a write that replaces an expired key.
     ///
     /// A write supersedes the same writer's earlier writes to the key. If other members hold those writes and may have
-    /// renewed them, this node switches to a new writer identity so that they are not superseded. The new writer's
-    /// writes only become stable once all members are reachable again, so the switch happens at most once per outage.
+    /// renewed their TTL, this node switches to a new writer identity so that they survive. The switch requires that
+    /// every member has seen the earlier writes, so it happens at most once per outage.
     pub(in crate::kv) fn salts_after_drop(&self, expired: &Item) -> Salts {
         let Self { state, cx, .. } = self;
         let writer = state.writer_identity(*cx.me);

@@ -18,15 +18,15 @@ use crate::time::Instant;
 pub(super) const MIN_RETENTION: Duration = Duration::from_secs(10);
 /// The memory limit for expired entries, unless a memory budget lowers it.
 const MAX_BYTES: usize = 4 << 20;
-/// The interval between reviews (see `review_at`) while entries are being purged. `WAIT_INTERVAL` applies instead while
-/// the purge is waiting for a member to catch up.
+/// The interval between checks whether all members have caught up, while expired entries are being purged.
+/// `WAIT_INTERVAL` applies instead while the purge is waiting for a member.
 const PURGE_INTERVAL: Duration = Duration::from_millis(250);
 const WAIT_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(in crate::kv) struct Retention {
     max_bytes: usize,
-    /// The time of the next review, which checks whether all members have caught up.
+    /// When to check next whether all members have caught up, so that expired entries can be purged.
     review_at: Instant,
 }
 
@@ -64,8 +64,8 @@ impl<P: Peer> KvMut<'_, P> {
     /// Purges expired entries, oldest first, that are no longer needed or that exceed the memory limit.
     pub(in crate::kv) fn purge_expired_entries(&mut self) {
         let now = self.cx.now;
-        // Evictions can be frequent, so check whether all members have caught up only when a review is due. The cost of
-        // that check grows with the cluster size.
+        // Evictions can be frequent, so check whether all members have caught up only once `review_at` has passed. The
+        // cost of that check grows with the cluster size.
         let is_review = now >= self.state.retention.review_at;
         let knows_all_members = is_review && self.knows_all_members();
         let Self { state, cx, .. } = self;

@@ -51,8 +51,9 @@ impl<P: Peer> KvState<P> {
     fn overdue(&self, cx: &Cx<'_, P>, item: &Item) -> Option<Duration> {
         let ttl = cx.config.kv.tombstone_ttl;
         let age = age(item, cx.now)?;
-        // A write never becomes stable if an earlier write of its writer was lost, or if its writer is retired, so
-        // those cases are checked separately.
+        // A tombstone is normally removable once `stability` shows that every member has seen the deletion. That never
+        // happens if an earlier write of the same writer was lost, or if the writer is retired, so check those cases
+        // separately.
         let overdue = age.saturating_sub(ttl);
         let have_all_synced = self.stability.have_all_synced_since(cx.now.saturating_sub(overdue));
         let is_stable = |head: &Dot<Identity>| {
@@ -67,8 +68,8 @@ impl<P: Peer> KvState<P> {
         if self.store.is_expired_entry(key) {
             self.drop_and_doubt(cx, key);
         } else {
-            // The tombstone may be the only proof that these writes were superseded, so resolve any doubts about them
-            // first.
+            // The tombstone may be the only proof that the deleted writes were superseded, so remove them from `doubts`
+            // before discarding it.
             let tombstone = self.store.open(key).unwrap_or_default();
             tombstone.past().for_each(|deleted| self.doubts.remove(&deleted));
             self.store_item(cx, key, Item::default());

@@ -57,8 +57,8 @@ impl<P: Peer> KvState<P> {
     fn status_from(&self, writer: Identity, counter: u64, is_same: bool) -> (Fate, u64) {
         let before_referenced = match self.store.next_referenced(writer, counter) {
             Some((referenced, _)) if referenced > counter => referenced - 1,
-            // The fingerprints match, so the requester stores this write too. Report it as `Gone`, which makes the
-            // requester remove it from its writes in doubt.
+            // The fingerprints match, so the requester stores this write too and has no need to track it in `doubts`.
+            // Reporting the write as `Gone` makes the requester stop tracking it.
             Some((_, Fate::Held)) if is_same => return (Fate::Gone, counter),
             Some((_, fate)) => return (fate, counter),
             None => u64::MAX,

@@ -16,7 +16,7 @@ const IDLE_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Encoding {
-    /// The write that identifies the key.
+    /// One of the key's writes. Requests for parts refer to the key by this write instead of by name.
     pub(super) dot: Dot<Identity>,
     pub(super) bytes: Vec<u8>,
     pub(super) sum: u64,

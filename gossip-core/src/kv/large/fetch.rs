@@ -42,7 +42,8 @@ const MAX_DOUBLINGS: u32 = 4;
 const MAX_WAITING: usize = 64;
 /// Maximum size in bytes of a key's metadata.
 const MAX_METADATA: usize = 1 << 16;
-/// With a memory budget, a key and its ledgers may use the store's capacity divided by this number.
+/// With a memory budget, a downloaded key may use at most the store's capacity divided by this number. This includes
+/// the key's ledgers, which hold the counter totals of retired writers.
 const LEDGER_SHARE: usize = 4;
 
 /// The active and queued downloads.
@@ -58,7 +59,8 @@ pub(in crate::kv) struct Downloads<P> {
     sensor: QueueSensor,
 }
 
-/// A key that another member has announced, identified by one of its writes.
+/// A large key that another member has offered for download. The key is identified by one of its writes, `dot`, instead
+/// of by name.
 #[derive(Clone, Debug, PartialEq)]
 struct AnnouncedKey<P> {
     dot: Dot<Identity>,
@@ -160,7 +162,7 @@ impl<P> Downloads<P> {
         self.waiting.retain(|wanted| !is_gone(&wanted.with));
     }
 
-    /// Whether an active or queued download is identified by a write that matches `is_it`.
+    /// Whether any active or queued download is for a key whose identifying write satisfies `is_it`.
     #[cfg(feature = "reports")]
     pub(in crate::kv) fn wants(&self, is_it: impl Fn(&Dot<Identity>) -> bool) -> bool {
         self.open.iter().map(|open| &open.wanted).chain(self.waiting.iter()).any(|wanted| is_it(&wanted.dot))
@@ -215,8 +217,9 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Whether a key was rejected before and would be rejected again. Always false during a comparison requested by the
-    /// application, because the key must be downloaded for the report to include its name.
+    /// Whether to skip downloading a key because this node's limits rejected it before and would reject it again.
+    /// Always false during a comparison requested by the application, because the key must be downloaded for the report
+    /// to include its name.
     fn was_rejected(&self, cx: &Cx<'_, P>, part: &Part<'_>) -> bool {
         let needs_names = self.comparison.running.as_ref().is_some_and(|running| running.report.is_some());
         let lacks_bytes = !self.has_capacity_for_remote(cx.budget, part.total);
@@ -228,9 +231,11 @@ impl<P: Peer> KvState<P> {
             && (rejections.holds(cx.now, part.sum, is_full) || lacks_bytes && rejections.is_full(cx.now, cx.budget))
     }
 
-    /// Whether this node already has an announced key. Normally it is enough to have seen the write that identifies the
-    /// key. However, members that have seen the same writes can still hold different data. When recent anti-entropy
-    /// requests have returned nothing new, the checksum of the local copy must therefore match too.
+    /// Whether this node already has a large key that another member has offered for download.
+    ///
+    /// Normally it is enough to have seen the write that identifies the key. However, members that have seen the same
+    /// writes can still hold different data. If recent anti-entropy requests have returned nothing new, the checksum of
+    /// the local copy must therefore match too.
     fn has_announced_key(&self, cx: &Cx<'_, P>, wanted: &AnnouncedKey<P>) -> bool {
         if !self.pull.is_fruitless() {
             return self.is_resolved(&wanted.dot);
@@ -352,7 +357,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Requests the missing parts of a key, from part `first` up to the last one admitted by the window.
+    /// Requests the missing parts of download `at`, from part `first` up to the last part that the congestion window
+    /// has allowed so far.
     fn ask_for_parts(&mut self, cx: &mut Cx<'_, P>, at: usize, mut first: usize) {
         let wait = packet_timeout(cx, &self.downloads.open[at].wanted.with);
         let Downloads { open, requests, .. } = &mut self.downloads;

@@ -132,8 +132,8 @@ impl<P: Peer> KvState<P> {
         None
     }
 
-    /// Returns the encoding of the key that a write identifies, or `None` if it is not cached and no key contains that
-    /// write.
+    /// Returns the encoded key that contains the write `dot`. Returns `None` if no such encoding is cached and no key
+    /// in the store contains that write.
     fn encoding(&mut self, cx: &Cx<'_, P>, dot: Dot<Identity>) -> Option<&mut Encoding> {
         if self.uploads.encodings.get(&dot).is_none() {
             let (key, item) = self.store.find(&Version::from(&dot))?;

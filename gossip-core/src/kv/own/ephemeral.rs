@@ -33,8 +33,8 @@ pub(in crate::kv) struct EphemeralKeys {
     /// The writer identities under which this process has written ephemeral keys. There can be several, because its
     /// generation may increase while it runs.
     writers: Vec<Identity>,
-    /// This node's own keys that it needs to restore or delete. `Some` holds the state from the current run that must
-    /// be restored, and `None` means that the key must be deleted.
+    /// The keys that this node owns and needs to restore or delete. `Some` holds the state that this process wrote and
+    /// must restore, and `None` means that the key must be deleted.
     pending: BTreeMap<Key, Option<Item>>,
     /// The other members that may have ephemeral keys, and when each was last known to be alive.
     owners: BTreeMap<NodeId, Instant>,
@@ -59,7 +59,8 @@ fn is_alive<P: Peer>(cx: &Cx<'_, P>, member: NodeId) -> bool {
     cx.table.find(member).is_some_and(|index| cx.table.row(index).status.is_live())
 }
 
-/// Removes the plain values of earlier runs from `merged`, the result of merging two states of an own key.
+/// Removes from a member-owned key the values that its owner wrote in generations before that of the winning value.
+/// `merged` is the result of merging the two states in `sides`.
 pub(in crate::kv) fn keep_last_run(merged: &mut Item, sides: [&Item; 2]) {
     let Some((&last, _)) = merged.content().as_register().and_then(|register| winner(register, true)) else { return };
     let is_earlier =
@@ -84,8 +85,8 @@ impl<P: Peer> KvState<P> {
         self.ephemeral_keys.writers.push(writer);
     }
 
-    /// Updates the tracking of ephemeral keys after an own key was changed by data from another member or from disk. If
-    /// this node owns the key, this may schedule the key to be restored or deleted.
+    /// Updates the tracking of ephemeral keys after data from another member or from disk has changed a member-owned
+    /// key. If this node is the owner, the key may be scheduled to be restored or deleted.
     pub(in crate::kv) fn track_ephemeral_change(&mut self, cx: &Cx<'_, P>, key: &Key, before: &Item, after: &Item) {
         let Some(owner) = key.owner() else { return };
         let run = &mut self.ephemeral_keys;
@@ -97,7 +98,8 @@ impl<P: Peer> KvState<P> {
             run.pending.entry(key.clone()).or_insert(Some(before.clone()));
             run.check_at = cx.now;
         } else if ends_with_run(after, cx.now) && !run.is_of_this_run(after) {
-            // A value from the current run must win over one from an earlier run, even if the clock is now behind.
+            // A value that this process wrote must win over one from before a restart, even if the clock has since gone
+            // backwards.
             let is_local =
                 before.is_visible() && before.heads().iter().all(|head| head.writer == self.last_write.writer);
             run.pending.entry(key.clone()).or_insert(is_local.then(|| before.clone()));
@@ -132,9 +134,10 @@ impl<P: Peer> KvState<P> {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Removes the ephemeral keys of finished runs, and restores those of this run. Write errors are ignored: they
-    /// occur only if the node is leaving or has no capacity for another writer, and the keys then disappear with their
-    /// owner.
+    /// Removes the ephemeral keys of processes that have stopped, and restores any that this process has lost.
+    ///
+    /// Write errors are ignored. They occur only if the node is leaving or has no capacity for another writer, and the
+    /// keys then disappear with their owner.
     pub(in crate::kv) fn maintain_ephemeral_keys(&mut self) {
         self.state.ephemeral_keys.check_at = self.cx.now + CHECK_INTERVAL;
         self.state.drop_ended_runs(&mut self.cx);
@@ -159,7 +162,7 @@ impl<P: Peer> KvMut<'_, P> {
         }
     }
 
-    /// Deletes this run's ephemeral keys before the node leaves.
+    /// Deletes the ephemeral keys that this process has written, before the node leaves the cluster.
     pub(crate) fn delete_ephemeral_keys(&mut self) {
         for key in self.state.keys_of_run(self.cx.me.id, self.cx.now) {
             _ = self.delete(key.scope(), key.name());

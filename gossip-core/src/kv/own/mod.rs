@@ -30,7 +30,7 @@ pub(super) fn payload(own: bool, value: &[u8]) -> &[u8] {
     if own { split(value).0 } else { value }
 }
 
-/// Returns the content of an own key with the signatures stripped.
+/// Returns the content of a member-owned key with the signatures stripped.
 pub(super) fn content(mut content: Content) -> Content {
     if content.siblings().is_some() {
         content.register().replace(|value| {

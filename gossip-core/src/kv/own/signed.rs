@@ -33,17 +33,18 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(in crate::kv) struct OwnKeys {
     key: Option<KeyPair>,
-    /// The generation from which writes count as part of the current run. It is set when this node receives its key
-    /// pair, and updated whenever the node later restores a snapshot.
+    /// Writes from this generation onwards count as made by the current process, and older ones as made before a
+    /// restart. The field is set when this node receives its key pair, and updated whenever the node later restores a
+    /// snapshot.
     born: u64,
     /// The current second, and the number of signatures verified in it.
     checks: (u64, u32),
     /// This node's keys that other members have changed, with the values to restore.
     lost: VecDeque<(Key, Item)>,
-    /// This node's keys that may need to be signed again, because they may be unsigned or from an earlier run. The list
-    /// holds no values: `next_inherited` looks up each value when it checks the key.
+    /// The keys that this node owns and may need to sign again, because they may be unsigned or written before a
+    /// restart. The list holds no values: `next_inherited` looks up each value when it checks the key.
     inherited: Vec<Key>,
-    /// Whether `inherited` must be rebuilt.
+    /// Whether `inherited`, the list of keys that may need to be signed again, must be rebuilt.
     relist: bool,
     /// When to scan for other members' unsigned keys, or `None` if none remain. No timer is set for the scan, because
     /// it can wait until the node's next timeout.
@@ -56,12 +57,12 @@ pub(in crate::kv) struct OwnKeys {
 }
 
 impl OwnKeys {
-    /// Whether own keys must be signed.
+    /// Whether the values of member-owned keys must be signed.
     pub(in crate::kv) fn are_signed(&self) -> bool {
         self.key.is_some()
     }
 
-    /// Signs a value if it belongs to an own key and signing is enabled.
+    /// Signs a value if its key is member-owned and signing is enabled.
     pub(in crate::kv) fn sign(&self, hashes: &ClusterKey, name: &Key, dot: &Dot<Identity>, value: Blob) -> Blob {
         match &self.key {
             Some(key) if matches!(name.scope(), Scope::Own(_)) => {
@@ -75,14 +76,16 @@ impl OwnKeys {
         (self.relist || !self.lost.is_empty() || !self.inherited.is_empty()).then_some(self.due)
     }
 
-    /// Whether all of an item's latest writes are from this run.
+    /// Whether the current process made all of an item's latest writes, as opposed to a process from before a restart.
     fn is_mine(&self, item: &Item) -> bool {
         item.heads().iter().all(|dot| generation_of(dot.writer.generation) >= self.born)
     }
 
-    /// If `known` is this node's deletion of one of its signed keys, marks the writes in `other` from this node's
-    /// earlier runs as deleted too. An earlier run may have rewritten the key automatically and stopped before that
-    /// write reached its disk, so the deletion would not otherwise cover that write.
+    /// Extends this node's deletion of one of its signed keys to writes that it made before a restart. `known` is the
+    /// local state of the key, and `other` is the incoming state.
+    ///
+    /// The previous process may have rewritten the key automatically and stopped before that write reached the disk.
+    /// The deletion would not cover such a write, which could then resurrect the key.
     pub(in crate::kv) fn keep_deleted(&self, me: NodeId, key: &Key, known: &mut Item, other: &Item) {
         if self.are_signed() && key.scope() == Scope::Own(me) && known.is_deletion() {
             let last = known.heads().last().map_or(0, |head| head.writer.generation);
@@ -90,8 +93,8 @@ impl OwnKeys {
         }
     }
 
-    /// Schedules a rewrite if another member has changed one of this node's keys. Does nothing if the node has no key
-    /// pair or the key was last written by an earlier run, because the node then cannot tell who made the change.
+    /// Schedules a rewrite if another member has changed a key that this node owns. Does nothing if the node has no key
+    /// pair or the key was last written before a restart, because the node then cannot tell who made the change.
     pub(in crate::kv) fn schedule_rewrite_if_changed(
         &mut self,
         (now, me): (Instant, NodeId),
@@ -188,8 +191,8 @@ impl<P: Peer> KvState<P> {
         unsigned
     }
 
-    /// Returns the next of this node's keys to rewrite: one that another member deleted, or that was written before
-    /// signing was enabled or by an earlier run.
+    /// Returns the next key that this node owns and must rewrite, because another member deleted it, or because it was
+    /// written before signing was enabled or before a restart.
     pub(crate) fn next_key_to_rewrite(&mut self, now: Instant, me: NodeId) -> Option<(Vec<u8>, Vec<u8>, WriteOptions)> {
         if core::mem::take(&mut self.own.relist) {
             self.own.inherited =

@@ -58,7 +58,8 @@ pub(crate) struct Tracking {
 }
 
 impl Tracking {
-    /// Returns the position of a record (if `ahead` is 0) or a snapshot (if `ahead` is 1) that starts at `now`.
+    /// Returns the position of a journal record or snapshot that starts at `now`. `ahead` is added to the sequence
+    /// number, and is 0 for a record and 1 for a snapshot.
     pub(crate) fn position(&self, now: Instant, ahead: u64) -> Position {
         let passed = u64::try_from(now.since(self.began).as_millis()).unwrap_or(u64::MAX);
         let Position { number, uptime_ms } = self.position;
@@ -70,8 +71,8 @@ impl Tracking {
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     position: Position,
-    /// The cumulative uptime when the snapshot was taken. During the replay, the node treats its current time as the
-    /// moment of the snapshot. The time that the records span is applied at the end.
+    /// The node's cumulative uptime when the snapshot was taken. The replay runs as if the snapshot had been taken just
+    /// now, and the time that the journal records span is deducted from TTLs at the end.
     first_ms: u64,
     /// Whether any journal records are missing. If so, the keys in the records after the gap are replayed, but their
     /// causal contexts are not. Those contexts would include writes whose keys were lost, which would cause the keys to
@@ -243,8 +244,10 @@ impl<P: Peer> KvState<P> {
         Ok(true)
     }
 
-    /// Marks as seen the writes that the keys in `replay.ahead` reference but the causal context is still missing. The
-    /// journal does not contain these keys, so they are added to its next record.
+    /// Adds the writes of the keys in `replay.ahead` to the causal context, if they are still missing from it.
+    ///
+    /// These keys were captured later than the snapshot's causal context. The journal does not contain them, so they
+    /// are added to its next record.
     pub(crate) fn mark_ahead_seen(&mut self, cx: &Cx<'_, P>, replay: &mut Replay) {
         for key in core::mem::take(&mut replay.ahead) {
             let dots = self.store.open(&key).unwrap_or_default().dots();

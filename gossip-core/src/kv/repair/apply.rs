@@ -36,8 +36,8 @@ impl<P: Peer> KvState<P> {
         self.on_response_part(cx, from.addr, has_new_writes, delta.more, missing_predecessor);
     }
 
-    /// Merges the entries of a delta and marks its range of counters as seen. Returns whether any entry was an
-    /// incremental change that depends on missing writes.
+    /// Merges the entries of a delta, which carries a range of one writer's writes, and marks that range as seen.
+    /// Returns whether any entry was an incremental change that depends on missing writes.
     pub(in crate::kv) fn handle_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
         let writer = delta.writer;
         self.check_identity_conflict(cx, writer, delta.through);
@@ -47,7 +47,8 @@ impl<P: Peer> KvState<P> {
 
         let unseen = self.unseen((writer, delta.after + 1, delta.through));
         let depends_on_missing_writes = self.merge_delta(cx, delta);
-        // Mark the writes that the delta omitted as in doubt, because the writes that superseded them may never arrive.
+        // The sender omitted these writes as superseded, but the writes that superseded them may never arrive. Record
+        // them in `doubts`, so that they are still accepted later.
         for (first, last) in unseen {
             if !self.store.holds_all(writer, first, last) && *self.unseen((writer, first, last)) != [(first, last)] {
                 self.doubt_skipped((writer, first, last));
@@ -87,9 +88,9 @@ impl<P: Peer> KvState<P> {
                     sort(&mut rejected);
                 }
                 Ok(Some((key, item))) => {
-                    // An item is stale if this node has seen all of its heads. Do not mark a stale item's other writes
-                    // as seen, because the write that superseded the item may still be in flight, and will deliver any
-                    // of them that are still valid.
+                    // An item is stale if this node has already seen all of its latest writes. Do not mark a stale
+                    // item's other writes as seen: the write that superseded the item may still be in flight, and will
+                    // deliver any of them that are still valid.
                     let is_stale =
                         !item.heads().is_empty() && item.heads().iter().all(|head| self.context.contains(head));
                     if self.join_remote(cx, &key, &item).is_rejected() || is_stale {

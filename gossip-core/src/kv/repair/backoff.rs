@@ -12,20 +12,22 @@ use gossip_collections::map::BTreeMap;
 use crate::budget::Budget;
 use crate::time::Instant;
 
-/// A difference becomes a stalemate once this many repair attempts have been made and `STALEMATE_TIME` has elapsed.
-/// Until then, packet loss could explain why the difference persists.
+/// Anti-entropy starts to back off once this many attempts have failed to repair a difference and `STALEMATE_TIME` has
+/// elapsed. Until then, packet loss could explain why the difference persists.
 const STALEMATE_ATTEMPTS: u32 = 8;
 const STALEMATE_TIME: Duration = Duration::from_secs(10);
-/// The initial backoff of a stalemate, and the maximum number of times that it doubles.
+/// The initial backoff for a difference that anti-entropy cannot repair, and the maximum number of times that it
+/// doubles.
 const FIRST_INTERVAL: Duration = Duration::from_secs(4);
 const MAX_DOUBLINGS: u32 = 4;
 /// Maximum number of differing fingerprints that are tracked.
 const MAX_DIFFERENCES: usize = 256;
-/// Maximum number of other members' contexts that are tracked.
+/// Maximum number of causal context fingerprints in `Stalemates::answered`.
 const MAX_ANSWERED: usize = 32;
 /// Maximum number of rejected keys that are remembered.
 const MAX_REJECTED: usize = 4096;
-/// How long a rejection is remembered. A set or map may fit later, once the local copy has shrunk.
+/// How long this node remembers that a large key exceeded its limits, and so avoids downloading it again. The time is
+/// limited because a set or map may fit later, once the local copy has shrunk.
 const REJECTION_LIFETIME: Duration = Duration::from_secs(3600);
 
 #[derive(Debug)]
@@ -35,13 +37,14 @@ struct Difference {
     next_try: Instant,
 }
 
-/// The differing fingerprints seen since the local store last changed.
+/// Anti-entropy backoff state for each differing fingerprint that other members have reported since the local store
+/// last changed.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Stalemates {
     own_fingerprints: (u64, u64),
     by_fingerprint: BTreeMap<u64, Difference>,
-    /// For each fingerprint of another member's causal context, when this node first responded to it with writes.
-    /// Changes to the local store do not clear this map.
+    /// When this node first sent missing writes to a member with a given causal context, keyed by that context's
+    /// fingerprint. Changes to the local store do not clear this map.
     answered: BTreeMap<u64, Instant>,
 }
 

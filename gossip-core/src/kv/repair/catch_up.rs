@@ -44,8 +44,8 @@ pub enum CatchUp {
 enum Entries {
     Unchecked,
     Comparing,
-    /// The comparison has finished, and the differing entries are assumed to be in flight until the source has sent
-    /// this many more fingerprints.
+    /// The comparison has finished, and the differing entries are assumed to be in flight until the other member has
+    /// sent this many more fingerprints.
     Exchanging(u8),
     Checked,
 }
@@ -59,7 +59,8 @@ pub(in crate::kv) struct CatchingUp<P> {
     pub(in crate::kv) track: Track<P>,
     source: Identity,
     has_answered: bool,
-    /// Whether the source is joining. `None` until its first fingerprint arrives, which carries this information.
+    /// Whether `source`, the member to catch up with, is itself still joining. `None` until its first fingerprint
+    /// arrives, which carries this information.
     is_joining: Option<bool>,
     coverage: Coverage,
     entries: Entries,
@@ -97,7 +98,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Updates the progress from a fingerprint or context page that the source has sent.
+    /// Updates the catch-up progress when the member being caught up with sends its fingerprint or a page of its causal
+    /// context.
     #[cold]
     fn track_catch_up(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: &Section<'_>) {
         let own_fingerprint = self.fingerprint();
@@ -113,8 +115,8 @@ impl<P: Peer> KvState<P> {
             }
             Section::Summary(_) if is_first_answer && state.coverage.is_complete() => self.check_entries(cx, from),
             Section::Summary(_) if is_first_answer => {
-                // Unless this node is joining, it must request the source's context pages, because under continuous
-                // writes the source sends them unprompted only to joining members.
+                // Unless this node is joining, it must explicitly request the other member's causal context. Under
+                // continuous writes, a member sends its context unprompted only to joining members.
                 if let Some(span) = state.coverage.unlisted().filter(|_| !self.is_joining) {
                     self.send_inquiry(cx, from.addr, Intent::AskPage(span.after));
                 }
@@ -128,7 +130,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Advances the comparison with the source. Only one comparison can run at a time.
+    /// Advances the key-by-key comparison with the member that this node is catching up with. Only one comparison can
+    /// run at a time.
     fn check_entries(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let Some(state) = &mut self.catching_up else { return };
         match state.entries {

@@ -83,7 +83,8 @@ impl Intent {
 #[derive(Debug)]
 pub(in crate::kv) struct Comparison<P> {
     pub(in crate::kv) running: Option<Box<Running<P>>>,
-    /// Whether a comparison found entries that only this node has, which may be stale. Catch-up resets this flag.
+    /// Whether a comparison found entries that only this node has, which may be stale. `Node::catch_up` clears this
+    /// flag before each comparison, and uses it to decide whether to compare again.
     pub(in crate::kv) has_found_own: bool,
     /// A comparison requested by the application, which starts once no other comparison is running.
     #[cfg(feature = "reports")]
@@ -161,7 +162,7 @@ impl<P: Peer> KvState<P> {
         self.send(cx, to, Intent::Question);
     }
 
-    /// Requests the keys under `kv.priority`, which a node with an empty store needs first.
+    /// Requests the keys that match the `kv.priority` setting, which a node with an empty store needs first.
     pub(in crate::kv) fn send_priority_request(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let want = |prefix: &String| Want::Range {
             range: Key::range(Scope::Shared, prefix.as_bytes()),
@@ -290,8 +291,8 @@ impl<P: Peer> KvState<P> {
                 self.adopt_expiry(cx, &key, &item);
             }
 
-            // The sender only reports superseded writes once it sees that this node has its state of the key, so send
-            // the merged key back.
+            // The sender reports which of this node's writes are superseded only after it sees that this node has
+            // merged the sender's state of the key. Send the merged key back to prompt that report.
             let is_taken = !states.wants_answer && outcome == JoinOutcome::Changed && !item.is_deletion();
             if is_taken && !self.store.dots(&key).iter().all(|dot| item.covers(dot)) {
                 offered_again.extend(self.store.index().slot(key.as_ref()));
@@ -333,19 +334,20 @@ impl<P: Peer> KvState<P> {
         let replaced = item.dots().into_iter().filter(|dot| known_context.contains(dot) && !self.store.holds(dot));
         let (outlived, gone): (SmallVec<[_; 2]>, SmallVec<[_; 2]>) = replaced.partition(|dot| known.covers(dot));
 
-        // Send a `Gone` notice only after the peer has this node's state of the key, or the peer could be left with no
-        // value at all. If the received message is itself a response, the peer has already been sent that state.
+        // A `Gone` notice tells the peer that a write was superseded. Send one only after the peer has this node's
+        // state of the key, or the peer could be left with no value at all. If the received message is itself a
+        // response, the peer has already been sent that state.
         let lacks_state = wants_answer && !known.is_deletion() && !known.heads().iter().all(|head| item.covers(head));
         let is_behind = !outlived.is_empty() || lacks_state && !gone.is_empty() || self.store.is_expired_entry(key);
         if !lacks_state && !item.is_deletion() {
-            // A superseded head may have extended the key's TTL. Sending this state after `Gone` restores the correct
-            // expiry.
+            // One of the superseded writes may have extended the key's TTL on the peer. Send this node's state of the
+            // key after the `Gone` notices, so that the peer restores the correct expiry time.
             let has_expiry = known.is_visible() && known.expires.is_some() && !self.wall_clock_expiries.contains(key);
             if wants_answer && has_expiry && !gone.is_empty() {
                 outgoing.push(State::Of(key.clone()));
             }
-            // The peer ignores a tombstone if an earlier delta omitted the tombstone's write as superseded, so report
-            // the deleted writes explicitly.
+            // The peer ignores a tombstone if an earlier anti-entropy response told it that the deletion itself was
+            // superseded. Therefore also report each deleted write explicitly.
             let deleted = outlived.into_iter().filter(|_| known.is_deletion());
             for dot in gone.into_iter().chain(deleted) {
                 outgoing.push(State::Gone(key.clone(), dot));
@@ -402,7 +404,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Writes as many entries as fit. An entry that does not fit in an empty packet is announced for fetching in parts.
+    /// Writes as many entries as fit. If an entry is too large even for an empty packet, the receiver is told to
+    /// download it in parts instead.
     fn write_states(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -435,7 +438,8 @@ impl<P: Peer> KvState<P> {
         });
         if let Some((key, item, dot)) = too_long.as_ref().and_then(|outgoing| self.known(outgoing)) {
             let key = &key.clone();
-            // Start at a random sibling, because the announcements may not all fit.
+            // Each concurrent value (sibling) of a large key is announced separately. Start at a random one, because
+            // the announcements may not all fit in the packet.
             let count = sibling(&item, &dot).map_or(1, |_| item.heads().len());
             let heads = item.heads().iter().cycle().skip(cx.rng.below(count));
             _ = heads.take(count).try_for_each(|head| self.announce_parts(cx, key, &item, head, packet));

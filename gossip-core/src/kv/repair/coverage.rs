@@ -11,7 +11,7 @@ use crate::wire::kv::ContextPage;
 /// Maximum number of counter ranges awaited per writer. A writer that was killed may leave gaps between its writes.
 const MAX_RUNS: usize = 8;
 
-/// How much of the member's writer list has been received.
+/// How much of the other member's causal context, which is a sorted list of writers, has been received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Listed {
     Through(Option<Identity>),
@@ -40,7 +40,7 @@ impl Coverage {
         self.awaited.clear();
     }
 
-    /// Returns the writers that no page has listed yet.
+    /// Returns the range of writers that the pages received from the other member have not covered yet.
     pub(in crate::kv) fn unlisted(&self) -> Option<Span> {
         let Listed::Through(after) = self.listed else { return None };
         Some(Span { after, through: None })

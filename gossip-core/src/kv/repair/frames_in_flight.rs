@@ -12,7 +12,7 @@ use super::sync::Range;
 use crate::identity::Identity;
 use crate::time::Instant;
 
-/// Time after which a frame is considered lost.
+/// Time after which an anti-entropy response that was sent as a stream frame is considered lost.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of members tracked. At the limit, the oldest entry is evicted.
 const MAX_MEMBERS: usize = 16;
@@ -40,8 +40,8 @@ impl<P: Clone + Eq> FramesInFlight<P> {
         self.0.push(LastFrame { to: to.clone(), last_write, lost_at: now + FRAME_TIMEOUT });
     }
 
-    /// Whether the last frame sent to member `by` may still be in flight, judging by the ranges that the member is
-    /// missing.
+    /// Whether the last response frame sent to member `by` may still be in flight, judging by `lacking`, the ranges of
+    /// writes that the member is missing.
     pub(super) fn is_awaited(&mut self, now: Instant, by: &P, lacking: &[Range]) -> bool {
         let Some(at) = self.0.iter().position(|frame| frame.to == *by) else { return false };
         let Dot { writer, counter } = self.0[at].last_write;

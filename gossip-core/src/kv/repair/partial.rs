@@ -24,7 +24,8 @@ use crate::time::Instant;
 const MAX_WRITERS: usize = 8;
 /// If no member has resent a rejected write for this long, the write may have been lost permanently.
 const MAX_SILENCE: Duration = Duration::from_secs(3600);
-/// The minimum interval between requests for reserved keys, and the number of members whose keys each request covers.
+/// The minimum interval between requests for the reserved keys that tasks and the committee depend on, and the number
+/// of members whose keys each request covers.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(5);
 const MEMBERS_PER_REQUEST: usize = 16;
 /// The minimum interval between key-by-key comparisons, which are expensive because they transfer the rejected keys
@@ -45,9 +46,10 @@ pub(in crate::kv) struct PartialReplica {
 }
 
 impl PartialReplica {
-    /// Schedules the next comparison after the short `REQUEST_INTERVAL`. The store may be full of keys that other
-    /// members have deleted, and one comparison may find only some of them, so the long `COMPARISON_INTERVAL` applies
-    /// only after a comparison that removed nothing.
+    /// Schedules the next key-by-key comparison after the short `REQUEST_INTERVAL`.
+    ///
+    /// The store may be full of keys that other members have deleted, and one comparison may find only some of them.
+    /// The long `COMPARISON_INTERVAL` therefore applies only after a comparison that removed nothing.
     pub(super) fn compare_soon(&mut self, now: Instant) {
         self.compare_at = now + REQUEST_INTERVAL;
     }

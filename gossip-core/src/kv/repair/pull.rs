@@ -27,8 +27,8 @@ pub(in crate::kv) const MAX_DOUBLINGS: u32 = 2;
 const MAX_PAGES: u8 = 8;
 /// Maximum number of times that the response timeout doubles.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 2;
-/// If a response contains this many new ranges, this node also queries another member, which may have further writes or
-/// may be missing the new ones.
+/// If an anti-entropy response contains this many ranges of new writes, this node also queries another member, which
+/// may have further writes or may be missing the new ones.
 const MANY_UPDATES: u32 = 2;
 /// Size in bytes above which a context is considered large, because it does not fit in a datagram.
 const LARGE_CONTEXT: usize = 1536;
@@ -38,8 +38,8 @@ const BULK_WRITES_PAUSE: Duration = Duration::from_secs(3);
 /// Number of members sampled when looking for a closer member to request writes from.
 const NEAR_CANDIDATES: usize = 16;
 
-/// The range of writers that a context page covers. It starts after the writer `after`, and extends at least to the
-/// writer `through`.
+/// The range of writers that one page of the causal context covers. It starts after the writer `after`, and extends at
+/// least to the writer `through`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Span {
     pub(in crate::kv) after: Option<Identity>,
@@ -68,7 +68,8 @@ enum Reason {
     Steady(u64),
     /// A write from this writer has arrived, but earlier ones are missing.
     Gap(Identity),
-    /// The last page revealed no difference, but did not cover all writers.
+    /// The last request carried only part of the causal context and revealed no difference, so the remaining writers
+    /// must be checked.
     Page,
     /// The last response indicated that more writes remain, or some of its packets were lost.
     More,
@@ -96,9 +97,9 @@ struct OpenRequest<P> {
     expects_writes: bool,
     /// Number of ranges in the response that contained new writes.
     new_ranges: u32,
-    /// The writer after which the first page started.
+    /// Where the request started in the sorted list of writers: its first page covers the writers after this one.
     after: Option<Identity>,
-    /// Number of additional pages that the request may send.
+    /// Number of additional pages of the causal context that the request may send.
     pages: u8,
     expected: Option<Expected>,
 }
@@ -106,7 +107,8 @@ struct OpenRequest<P> {
 /// The evidence that the queried member has writes to send. If those writes do not arrive, a packet was lost.
 #[derive(Clone, Copy, Debug)]
 enum Expected {
-    /// The last response indicated that more writes remain, or the member's own page listed them.
+    /// The last response indicated that more writes remain, or the member's causal context lists writes that this node
+    /// is missing.
     Answer,
     /// Part of the response arrived without the preceding part, which ends with this write.
     Part(Dot<Identity>),
@@ -124,10 +126,11 @@ pub(in crate::kv) struct Pull<P> {
     pub(in crate::kv) fruitless_requests: u32,
     /// Number of consecutive requests without a response, up to [`MAX_TIMEOUT_DOUBLINGS`].
     pub(in crate::kv) unanswered_requests: u32,
-    /// Maximum number of pages in the next request. It doubles after a request that returns new writes, and resets to 1
-    /// after an unanswered one.
+    /// Maximum number of pages of the causal context in the next request. It doubles after a request that returns new
+    /// writes, and resets to 1 after an unanswered one.
     pages: u8,
-    /// The writer after which the next page starts.
+    /// Where to resume in the sorted list of writers: the next page of the causal context covers the writers after this
+    /// one.
     after: Option<Identity>,
     /// Whether the keys under `kv.priority` have been requested, or do not need to be.
     has_requested_priority: bool,
@@ -383,7 +386,8 @@ impl<P: Peer> KvState<P> {
             !streamed_response.is_active(cx) || streamed_response.source == row && frame == ResponseSection::End
         });
         let bytes = if let ResponseSection::Writes(bytes) = frame { bytes } else { 0 };
-        // Older versions send no opening frame, so a long frame also starts the tracking.
+        // Older versions do not send the empty frame that opens a streamed response, so also treat a long frame as the
+        // start of one.
         if frame == ResponseSection::Opening || bytes > TransportConfig::FRAME / 2 {
             self.pull.streamed_response.get_or_insert(StreamedResponse::new(row, cx.now));
         }
@@ -434,13 +438,14 @@ impl<P: Peer> KvState<P> {
         self.intents.push(cx.stats, to, Intent::Context { reply, span });
     }
 
-    /// Continues a request whose context page was truncated after the writer `last`. The next page is sent immediately
-    /// if the request has not reached its page limit. Otherwise the next page is sent later, and only if this page
-    /// reveals no difference.
+    /// Continues a request whose causal context did not fit in one page, and was cut off after the writer `last`.
+    ///
+    /// The next page is sent immediately if the request has not reached its page limit. Otherwise it is sent later, and
+    /// only if the current page reveals no difference.
     pub(in crate::kv) fn on_truncated_page(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, last: Identity, reply: bool) {
         let until = cx.now + self.timeout_with_backoff(cx, &to.addr);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == to.addr) {
-            // Extend the timeout, because the page may have been queued for the uplink.
+            // Extend the timeout, because the page may have been delayed in this node's send queue.
             open.until = open.until.max(until);
             if let Some(left) = open.pages.checked_sub(1) {
                 open.pages = left;

@@ -23,18 +23,18 @@ use crate::time::Instant;
 use crate::wire::kv::{ContextPage, Entry, Previous, Seen, State};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Maximum number of datagrams in the response to a context page. `FRAMES_PER_PAGE` is the corresponding limit for a
-/// response over a stream, whose first frame is empty (see [`super::streamed_response`]).
+/// Maximum number of datagrams in the response to one page of an anti-entropy request. `FRAMES_PER_PAGE` is the
+/// corresponding limit for a response over a stream, whose first frame is empty (see [`super::streamed_response`]).
 pub(in crate::kv) const PACKETS_PER_PAGE: u8 = 12;
 const FRAMES_PER_PAGE: u8 = 5;
 /// A difference of at most this many versions counts as small. Roughly this many fit in the datagrams of one response.
 const MANY_VERSIONS: u64 = 64;
-/// Maximum encoded size, in bytes, of the counter ranges that follow the first gap in one writer's writes.
+/// Maximum number of bytes used to list the writes seen from one writer beyond the first gap in its counters.
 pub(in crate::kv) const MAX_GAP_BYTES: usize = 96;
-/// A key-by-key comparison starts after this many context pages whose sender had a different fingerprint even though
-/// neither side was missing many writes.
+/// A key-by-key comparison starts after this many anti-entropy exchanges (received context pages) in which the
+/// fingerprints differed even though neither side was missing many writes.
 const PAGES_PER_COMPARISON: u32 = 16;
-/// Maximum number of ranges in the response to a page.
+/// Maximum number of ranges of writes in the response to one page of an anti-entropy request.
 pub(in crate::kv) const MAX_RANGES: usize = 128;
 
 /// A writer with its first and last counter, inclusive.
@@ -126,7 +126,8 @@ impl<P: Peer> KvState<P> {
         self.withdraw_answers(from.addr, Span { after: page.after, through: end });
         let mut ranges: SmallVec<[Range; 2]> = SmallVec::new();
         let size = |runs: &[(u64, u64)]| runs.iter().fold(0_u64, |sum, run| sum.saturating_add(run.1 - run.0 + 1));
-        // The number of writes that are missing here, and the first and last of their writers.
+        // `lacking` counts the writes that this node is missing, and `lacks` holds the lowest and highest of their
+        // writers.
         let (mut lacking, mut lacks, mut more) = (0_u64, None, false);
         let mut lack = |writer: Identity, runs: &[(u64, u64)]| {
             if !runs.is_empty() {
@@ -139,7 +140,8 @@ impl<P: Peer> KvState<P> {
         let mine =
             self.context.writers_after(page.after).take_while(|(writer, _)| end.is_none_or(|end| *writer <= end));
         for (writer, runs) in mine {
-            // Handle the preceding writers that only the other member knows.
+            // Both lists are sorted by writer, so any earlier writers in the other member's list are unknown to this
+            // node.
             while let Some(seen) = theirs.next_if(|seen| seen.writer < writer) {
                 lack(seen.writer, &runs_of(seen));
             }
@@ -210,8 +212,8 @@ impl<P: Peer> KvState<P> {
         self.intents.push(cx.stats, to, Intent::Delta(DeltaIntent { ranges, packets, more }));
     }
 
-    /// Drops the ranges queued for `member` whose writers are in `span`, because the member's new page supersedes its
-    /// earlier request.
+    /// Drops the queued responses to `member` for the writers in `span`, because the member has sent a newer request
+    /// for those writers.
     fn withdraw_answers(&mut self, member: &P, span: Span) {
         self.intents.retain(|to, intent| match intent {
             Intent::Delta(delta) if to.addr == *member => {
@@ -233,7 +235,8 @@ impl<P: Peer> KvState<P> {
         Target { lane, row, ..Target::to(to.clone()) }
     }
 
-    /// Checks a page for conflicting writes under this node's id, and for acknowledgements of awaited writes.
+    /// Checks a page of another member's causal context for writes under this node's id that this node never made. Also
+    /// records the acknowledgements that the page implies for writes that the application is waiting on.
     fn inspect_page(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         for seen in page.writers.iter() {
             let last = seen.runs().last().map_or(0, |run| run.1);
@@ -244,8 +247,9 @@ impl<P: Peer> KvState<P> {
 
     /// Merges the causal context of a member that holds the same entries and tombstones as this node.
     ///
-    /// If the other member has seen a write that this node has not, neither of them stores that write. The other member
-    /// may have dropped it locally instead of seeing it superseded, so this node marks the write as in doubt.
+    /// If the other member has seen a write that this node has not, neither of them stores that write. That does not
+    /// prove that the write was superseded, because the other member may have dropped it locally. This node therefore
+    /// records the write in `doubts`, and still accepts it if it arrives.
     fn merge_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         self.inspect_page(cx, from, page);
         for seen in page.writers.iter() {
@@ -399,7 +403,8 @@ impl<P: Peer> KvState<P> {
                 let dot = Dot::new(writer, *counter);
                 let change = encode_change(key, item);
                 let alone = item.alone(&dot);
-                // A counter's ledger of retired writers can be megabytes long, so check its size before copying it.
+                // The totals of a counter's retired writers (its ledger) can take up megabytes, so check their size
+                // before copying them.
                 if change.is_none() && ledger_bytes(item) > list.room() {
                     return Err(NoSpace);
                 }

@@ -17,7 +17,8 @@ use crate::wire::kv::{Entry, State};
 pub(in crate::kv) enum EntryError {
     /// The entry is malformed.
     Malformed,
-    /// The entry is a change to a state that this node does not have. The writes with these counters remain unseen.
+    /// The entry is an incremental change to a state that this node does not have. The writes with these counters must
+    /// not be marked as seen.
     MissingBase(SmallVec<[u64; 2]>),
 }
 

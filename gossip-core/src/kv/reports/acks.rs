@@ -337,15 +337,16 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Encodes a receipt request, followed by as many of the awaited writes as fit.
+    /// Encodes a request for the member to list the writes that it has seen, followed by as many of the unacknowledged
+    /// writes as fit.
     pub(in crate::kv) fn write_ack_request(&self, cx: &Cx<'_, P>, member: NodeId, packet: &mut Writer<'_>) {
         let mut lacking = self.pending_acks.lacking(member).peekable();
         let Some(writer) = lacking.peek().map(Version::writer) else { return };
         if packet.section(tag::KV_RECEIPT, |w| Receipt::Question(writer).write(w)).is_err() {
             return;
         }
-        // Send the writes as pushed entries, which the receiver forwards. Any that have been superseded follow as
-        // deltas after the receipt arrives.
+        // Send the writes as pushed entries, which the receiver forwards. Writes that have since been overwritten are
+        // no longer in the store, so they are covered by a delta once the member has responded.
         let mut entries = lacking.filter_map(|version| Some((version, self.store.find(&version)?)));
         packet.list(tag::KV_ENTRIES, |w| {
             let Some((version, (key, item))) = entries.next() else { return Ok(false) };
@@ -353,7 +354,8 @@ impl<P: Peer> KvState<P> {
         });
     }
 
-    /// Handles a member's receipt, and sends it the awaited writes that it is still missing, at most once per request.
+    /// Handles a member's receipt, which lists the writes that it has seen. Sends the member the awaited writes that it
+    /// is still missing, at most once per request.
     pub(in crate::kv) fn handle_receipt(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, seen: &Seen<'_>) {
         let member = from.sender.id;
         self.check_identity_conflict(cx, seen.writer, seen.runs().last().map_or(0, |run| run.1));

@@ -28,7 +28,8 @@ use crate::time::Instant;
 
 /// Maximum number of consecutive unanswered retries of a request for the other member's entries.
 const TRIES: u8 = 3;
-/// Maximum number of rounds. Another round is needed if the other member did not report how many keys a range contains.
+/// Maximum number of rounds in a comparison. Another round is needed if reconciliation found a differing range of keys,
+/// but not how many keys the other member has in it.
 const ROUNDS: u8 = 6;
 
 /// The state of a comparison requested by the application.
@@ -43,8 +44,8 @@ pub(in crate::kv) struct Report {
     /// member would merge them before responding, which would hide the difference.
     ours: Vec<Slot>,
     is_sent: bool,
-    /// The writes that identify the large keys that the other member has announced. Each sibling (concurrent value) is
-    /// announced separately.
+    /// The large keys that the other member has offered for download in parts, each identified by one of its writes.
+    /// Each concurrent value of a key is offered separately.
     announced: BTreeSet<Dot<Identity>>,
     round: Round,
     way: Option<Way>,
@@ -70,7 +71,7 @@ struct Round {
     /// Minimum number of keys expected from the other member. `named` counts those that have arrived.
     expected: usize,
     named: usize,
-    /// Whether the other member holds an unknown number of keys in some range.
+    /// Whether reconciliation found a differing range in which the other member's number of keys is unknown.
     is_open: bool,
     wants: Vec<Want>,
     tries: u8,
@@ -146,7 +147,8 @@ impl Report {
         Some(self.differences.entry(key.clone()).or_default())
     }
 
-    /// Adds the siblings that the other member announced separately to its versions of large keys.
+    /// Completes the report's list of the other member's versions of each large key, by adding the concurrent values
+    /// (siblings) that the member sent separately.
     fn add_siblings(&mut self, store: &Store) {
         for dot in self.announced.iter() {
             let found = store.find(&dot.into()).filter(|(_, item)| sibling(item, dot).is_some());
@@ -226,7 +228,7 @@ impl<P: Peer> KvState<P> {
         self.begin(cx, with, Some(report));
     }
 
-    /// Adds a message sent to a member to the report's traffic.
+    /// Adds the size of a message sent to a member to the report's traffic statistics.
     pub(in crate::kv) fn record_sent(&mut self, to: &P, part: Role, bytes: usize) {
         let Some(report) = self.comparison.report(to).filter(|_| bytes > 0) else { return };
         match part {
@@ -236,7 +238,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Adds a response of `bytes` bytes to the report's traffic, and records the differences that it revealed.
+    /// Adds a response of `bytes` bytes to the report's traffic statistics, and records the differences that it
+    /// revealed.
     pub(in crate::kv) fn record_answer(running: &mut Running<P>, store: &Store, bytes: usize, found: &[Found]) {
         let Some(report) = &mut running.report else { return };
         report.comparison.receive(bytes);
@@ -248,7 +251,7 @@ impl<P: Peer> KvState<P> {
         report.is_truncated |= running.session.is_incomplete();
     }
 
-    /// Adds `bytes` bytes of entries received from a member to the report's traffic.
+    /// Adds `bytes` bytes of entries received from a member to the report's traffic statistics.
     pub(in crate::kv) fn record_received(&mut self, from: &P, bytes: usize) {
         if let Some(report) = self.comparison.report(from) {
             report.exchange.receive(bytes);
@@ -278,7 +281,7 @@ impl<P: Peer> KvState<P> {
         report.round.named += usize::from(is_new);
     }
 
-    /// Records that the other member announced a large key with this write.
+    /// Records that the other member has offered a large key for download, identified by the write `dot`.
     pub(in crate::kv) fn record_announced(&mut self, from: &P, dot: Dot<Identity>) {
         if let Some(report) = self.comparison.report(from).filter(|report| report.announced.len() < MAX_STATES) {
             report.announced.insert(dot);

@@ -22,22 +22,25 @@ use crate::kv::{KvMut, KvState, Scope, WriteOptions};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// The interval at which a ledger that has reached its size limit is rewritten, so that the age recorded in it keeps
-/// advancing.
+/// A ledger (the compacted counter totals of retired writers) records its own age, which only advances when it is
+/// rewritten. A ledger that has reached its size limit is therefore still rewritten at this interval.
 const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-/// Members take turns rewriting a ledger. This is the mean delay between one member's turn and the next.
+/// Each member adds a random delay before rewriting a full ledger, so that members rarely do so concurrently. The
+/// maximum delay is this duration times the number of live members. Concurrent ledgers are merged after this duration.
 const TURN_PER_MEMBER: Duration = Duration::from_secs(10);
 /// Maximum number of writers whose keys are examined in one scan.
 const MAX_SCANNED: usize = 64;
-/// No ledger is written for a key that expires within this time, because other members may have dropped it already.
+/// A key that expires within this time is not compacted, because other members may have dropped it already.
 const MIN_LIFETIME: Duration = Duration::from_secs(10);
 
 fn max_value<P>(cx: &Cx<'_, P>) -> usize {
     cx.config.kv.max_value.min(cx.budget.value)
 }
 
-/// Whether a key is close to exceeding `kv.max_value`. Until the key has a ledger, its size includes the counters'
-/// start records, because members running older versions count them too.
+/// Whether a key is close to exceeding `kv.max_value`.
+///
+/// Until the key is first compacted into a ledger, its size includes the records of where each writer began counting,
+/// because members running older versions count those too.
 fn is_near_size_limit<P>(cx: &Cx<'_, P>, tracked: &TrackedKey) -> bool {
     let uncounted = if tracked.ledger_bytes > 0 { tracked.start_bytes } else { 0 };
     tracked.value_bytes - uncounted > max_value(cx) / 4 * 3
@@ -61,8 +64,8 @@ impl<P: Peer> KvState<P> {
         item.content().census(&self.writer_identity(*cx.me), &|_| true)
     }
 
-    /// Returns the number of bytes by which a key may exceed `kv.max_value` until its first ledger is written and frees
-    /// that space.
+    /// Returns the number of bytes by which a key may temporarily exceed `kv.max_value`, until the totals of its
+    /// departed writers are first compacted into a ledger.
     pub(in crate::kv) fn reserve_bytes(&self, cx: &Cx<'_, P>, item: &Item) -> usize {
         let me = self.writer_identity(*cx.me);
         let gone = item.content().census(&me, &|writer| has_departed(cx, me, *writer));
@@ -70,7 +73,8 @@ impl<P: Peer> KvState<P> {
         if expects_ledger { gone.selected_bytes.min(max_value(cx) / 3) } else { 0 }
     }
 
-    /// Whether a key is waiting for its first ledger, which may free writer slots in the causal context.
+    /// Whether a key is waiting to be compacted for the first time. Compaction may let departed writers be retired,
+    /// which makes space for new writers.
     pub(in crate::kv) fn expects_free_slots(&self) -> bool {
         let is_waiting = |tracked: &TrackedKey| tracked.ledger_bytes == 0 && tracked.is_compactable;
         self.retirement.version_check.legacy_member.is_none() && self.retirement.tracked.values().any(is_waiting)
@@ -138,8 +142,8 @@ impl<P: Peer> KvState<P> {
         let me = self.writer_identity(*cx.me);
         let totals_before = totals_of(before, me);
         let totals_after = totals_of(after, me);
-        // A lost total may have moved into a ledger that has not arrived yet. If this writer counted from zero again,
-        // its new total would overwrite the one in the ledger.
+        // If this node's total has disappeared, it may have been compacted into a ledger that has not arrived yet.
+        // Counting from zero again under the same writer identity would overwrite the total in that ledger.
         let is_lost = |total| totals_after.binary_search(total).is_err() && !after.content().has_removed(total);
         // If an old total has reappeared, this writer may already have counted beyond it, and its next total would then
         // conflict with the old one.
@@ -155,8 +159,9 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Whether this node should write the key's ledger now. A ledger may take seconds to propagate, so each member uses
-    /// a randomised threshold to avoid many members writing the same one.
+    /// Whether this node should now compact the counter totals of departed writers into the key's ledger. A ledger may
+    /// take seconds to propagate, so each member uses a randomised threshold to avoid many members writing the same
+    /// one.
     fn is_ledger_due(&self, cx: &Cx<'_, P>, tracked: &TrackedKey, census: &Census) -> bool {
         let draw = u32::from(self.salts.first.wrapping_mul(tracked.revision as u16 | 1));
         let turn = TURN_PER_MEMBER * cx.table.live().len() as u32 * draw / (1 << 16);
@@ -170,20 +175,22 @@ impl<P: Peer> KvState<P> {
         if census.ledger_bytes >= max_ledger_bytes(cx.config) {
             return waited >= FULL_INTERVAL + turn;
         }
-        // When writer slots are scarce, even a single total justifies rewriting a small ledger.
+        // When the store is close to its limit on writers, compacting even one writer's total justifies rewriting a
+        // small ledger.
         if self.is_low_on_writer_slots(cx) && census.selected_bytes > census.ledger_bytes / 64 {
             return true;
         }
 
-        // Rewriting a ledger increases its recorded age by the time for which the writing member has known that ledger.
-        // A recently started member would add little to the age, so it uses the highest threshold.
+        // A ledger records its own age, and each rewrite adds the time for which the rewriting member has known the
+        // ledger. A recently started member would add too little, so it uses the highest threshold and leaves the
+        // rewrite to others.
         let is_new_member = tracked.since < self.retirement.started_at + RESTART_TIME;
         let half = batch_bytes(cx) / 2;
         let margin = half * usize::from(is_new_member) + ((half * draw as usize) >> 16);
         census.selected_bytes >= batch_bytes(cx) + if is_near_size_limit(cx, tracked) { 0 } else { margin }
     }
 
-    /// Returns the next key whose ledgers are due to be written.
+    /// Returns the next key in which the counter totals of departed writers are due to be compacted into ledgers.
     pub(super) fn next_ledger(&self, cx: &Cx<'_, P>) -> Option<(&Key, &TrackedKey)> {
         let me = self.writer_identity(*cx.me);
         let needs_slots = self.is_low_on_writer_slots(cx)
@@ -213,8 +220,8 @@ impl<P: Peer> KvMut<'_, P> {
             let mut present = item.dots();
             present.retain(|dot| !has_departed(&self.cx, me, dot.writer));
             sort(&mut present);
-            // Old entries are merged into a single entry only in a large ledger. A small ledger therefore stays exact,
-            // however long a member is absent.
+            // Merging the old entries of a ledger into one saves space but loses the per-writer totals, so it is done
+            // only in a large ledger. A small ledger stays exact, however long a member is absent.
             let may_fold = is_full || tracked.ledger_bytes > max_value(&self.cx) / 2;
             let terms = Retirement {
                 is_gone: &|writer| !is_full && present.binary_search_by_key(writer, |dot| dot.writer).is_err(),

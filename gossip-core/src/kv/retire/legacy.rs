@@ -13,8 +13,8 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 
 impl<P: Peer> KvState<P> {
-    /// Requests a joining member's software version, if the store has ever had a ledger and that version is not known
-    /// yet.
+    /// Requests a joining member's software version, unless it is already known. This is only needed if the store has
+    /// ever held a compacted counter (a ledger), which older versions cannot decode.
     pub(in crate::kv) fn request_joiner_version(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if !self.retirement.has_had_ledger {
             return;

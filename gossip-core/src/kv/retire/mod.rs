@@ -74,18 +74,20 @@ pub struct Writers {
 #[cfg_attr(not(feature = "values"), expect(dead_code, reason = "there are no counters"))]
 #[derive(Debug)]
 struct TrackedKey {
-    /// The revision of the key's ledgers. `since` is when this node first saw that revision.
+    /// The revision of the key's ledgers, which hold the totals of retired writers. `since` is when this node first saw
+    /// that revision.
     revision: u64,
     since: Instant,
     ledger_bytes: usize,
-    /// The size of the key's content, excluding ledgers. Members running older versions count all of it towards
-    /// `kv.max_value`.
+    /// The size of the key's content, excluding the totals of retired writers. Members running older versions count all
+    /// of this size towards `kv.max_value`.
     value_bytes: usize,
     /// The size of the counters' start records, which mark where each writer began counting. Like `reserve_bytes`, it
     /// is included in `value_bytes`, but this node does not count it towards the limit.
     start_bytes: usize,
     reserve_bytes: usize,
-    /// Whether the key has anything to compact: totals outside its ledgers, or concurrent ledgers.
+    /// Whether the key has anything to compact: per-writer totals that are not in a ledger yet, or concurrently written
+    /// ledgers that need merging.
     is_compactable: bool,
 }
 
@@ -108,8 +110,8 @@ pub(super) struct RetirementState {
     /// The last writer whose keys were scanned for small counters.
     #[cfg(feature = "values")]
     scan_cursor: Option<crate::Identity>,
-    /// The members that have joined since this node first saw a ledger, and whether each runs version 0.1.3 or
-    /// older. The value is `None` until the member reports its version.
+    /// The members that have joined since this node first saw a compacted counter (a ledger), and whether each runs
+    /// version 0.1.3 or older and so cannot decode one. The value is `None` until the member reports its version.
     #[cfg(feature = "values")]
     joiners: BTreeMap<crate::Identity, Option<bool>>,
 }

@@ -20,16 +20,18 @@ use crate::protocol::{Cx, Target};
 
 /// Minimum interval between queries for a single member's software version, outside of a cluster-wide version check.
 const QUERY_INTERVAL: Duration = Duration::from_secs(10);
-/// The number of probe intervals between samples of the latest record number. This leaves a member more than enough
-/// time to catch up between samples.
+/// The number of probe intervals between samples of the latest retirement record's number (see `sample_records`). This
+/// leaves a member more than enough time to catch up between samples.
 const SAMPLE_PROBES: u32 = 600;
-/// Each member delays its checks for writers to retire by a random offset. If the offset is below this many
-/// milliseconds, the member also checks for older software versions before a key needs a ledger. In a large cluster,
-/// that applies to about eight members.
+/// Selects the few members that look for older software versions in the cluster before any key needs compacting.
+///
+/// Each member delays its checks for writers to retire by a random offset, and is selected if that offset is below this
+/// many milliseconds. In a large cluster, that applies to about eight members.
 const EARLY_TURN_MS: u64 = 8192;
-/// Maximum number of writers that are kept active because some of their writes are in doubt.
+/// Maximum number of departed writers whose retirement is deferred because this node cannot prove that all of their
+/// writes were superseded.
 const MAX_DOUBTED_WRITERS: usize = 1024;
-/// Maximum number of retirement records written in one pass. The same limit applies to ledgers.
+/// Maximum number of retirement records written in one pass. The same limit applies to counter compactions (ledgers).
 pub(super) const MAX_WRITES: usize = 16;
 
 /// Returns the maximum number of writers that this node's configuration and memory budget allow.
@@ -80,8 +82,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Samples the latest record number, so that this node can later detect whether any records expired before it
-    /// received them.
+    /// Samples the number of the latest retirement record, so that this node can later detect whether any records
+    /// expired before it received them.
     pub(in crate::kv) fn sample_records(&mut self, cx: &Cx<'_, P>) {
         self.retirement.known_record = (self.context.writers() > 0).then_some(self.context.records.last_number);
         self.retirement.sampled_at = cx.now;
@@ -115,12 +117,13 @@ impl<P: Peer> KvState<P> {
         true
     }
 
-    /// Whether more than three quarters of the writer slots are in use.
+    /// Whether the number of active writers exceeds three quarters of the limit.
     pub(in crate::kv) fn is_low_on_writer_slots(&self, cx: &Cx<'_, P>) -> bool {
         self.context.writers() > writer_slots(cx) / 4 * 3
     }
 
-    /// Checks for writers to retire. If there are any, starts a version check and returns true.
+    /// Checks for writers to retire. If there are any, returns true and starts querying the live members' software
+    /// versions, because older versions do not support retirement.
     fn check(&mut self, cx: &mut Cx<'_, P>) -> bool {
         let is_sample_due = cx.now >= self.retirement.sampled_at + cx.config.membership.probe_interval * SAMPLE_PROBES;
         if is_sample_due {
@@ -140,8 +143,8 @@ impl<P: Peer> KvState<P> {
             return false;
         }
 
-        // Detect members that run an older version before a key needs a ledger, because they may be unreachable by
-        // then.
+        // Detect members that run an older version well before a key needs to be compacted into a ledger, which they
+        // cannot decode. By then they may be unreachable.
         let expects_ledger = is_sample_due
             && self.retirement.largest(|tracked| tracked.ledger_bytes) == 0
             && self.retirement.largest(|tracked| tracked.value_bytes) > cx.config.kv.max_value / 2;
@@ -169,8 +172,8 @@ impl<P: Peer> KvState<P> {
 
         let me = self.writer_identity(*cx.me);
         let max_len = cx.config.kv.max_value.min(cx.budget.value);
-        // A new member treats all writes in a record as resolved, so exclude writers whose writes are in doubt for as
-        // long as capacity allows.
+        // A new member treats every write in a retirement record as superseded. While capacity allows, therefore
+        // exclude writers with writes that this node cannot prove were superseded.
         let keeps_doubted =
             !self.is_low_on_writer_slots(cx) && self.context.writers() < referenced + MAX_DOUBTED_WRITERS;
         let mut builder = RecordBuilder::default();
@@ -192,8 +195,8 @@ impl<P: Peer> KvState<P> {
         (needed == 0 && !builder.is_empty()).then(|| Blob::from(&*builder.finish(&self.context.records)))
     }
 
-    /// Returns the oldest record without a TTL if that record should now be given one. This is the case if there are
-    /// too many records, or if the later records already list as many writers as this node has slots for.
+    /// Returns the oldest retirement record without a TTL, if it should now be set to expire. This is the case if there
+    /// are too many records, or if the later records already list as many writers as this node's limit on writers.
     fn surplus_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
         let mut oldest: Option<&Record> = None;
         let mut records = 0;
@@ -220,8 +223,8 @@ impl<P: Peer> KvMut<'_, P> {
     pub(crate) fn retire_writers(&mut self) {
         let expects_members = self.state.is_joining || self.membership.absent_members() > 0;
         let misses_members = expects_members && self.cx.now < self.state.retirement.started_at + RESTART_TIME;
-        // Wait for the missing members, because they may run an older version. A node that has run out of writer slots
-        // does not wait, since retirement records do not harm older members.
+        // Wait for the missing members, because they may run an older version. A node that has reached its limit on
+        // writers does not wait, since retirement records do not harm older members.
         let may_wait = self.state.is_joining || self.state.context.writers() < writer_slots(&self.cx);
         if self.check_running().is_err() || misses_members && may_wait {
             return self.state.retirement.version_check.cancel();
@@ -253,8 +256,8 @@ impl<P: Peer> KvMut<'_, P> {
         self.is_maintenance = false;
     }
 
-    /// Sets a TTL on a surplus record, or else writes a new record. If the write fails, the writers stay active and
-    /// are still reported in [`Writers`].
+    /// Sets a TTL on a retirement record that is no longer needed, or else writes a new record. If the write fails, the
+    /// writers stay active and are still reported in [`Writers`].
     fn write_record(&mut self) -> Option<()> {
         let surplus = self.state.surplus_record(&self.cx);
         let options = WriteOptions { expires: surplus.is_some().then_some(HORIZON), expect: None };

@@ -97,7 +97,7 @@ impl PendingChanges {
         let last_tracked_write = Dot::new(write.writer, change.last_counter);
         change.base.extend(before.heads.iter().copied().filter(|head| *head != last_tracked_write));
 
-        // An unsent write of this node cannot be a base, because no other member has it.
+        // A change cannot depend on a write that this node has not sent yet, because no other member has that write.
         let is_unsent = |dot: &Dot<Identity>| dot.writer == write.writer && dot.counter >= change.first_counter;
         // Send the whole key if it had expired, because receivers may have dropped it. A deletion is also sent in full,
         // so that receivers recognise it as one and do not let it affect the TTL.
