@@ -25,7 +25,7 @@ pub(super) fn delay(config: &Config) -> Duration {
 /// Acks to one sender that share a packet.
 #[derive(Clone, Debug)]
 pub(crate) struct AckBatch {
-    /// The sender's short name.
+    /// The short name (a 4-byte hash of id and generation) of the member whose messages are being acked.
     pub(super) to: u32,
     pub(super) answers: SmallVec<[Answer; MAX_WAITING]>,
 }

@@ -73,7 +73,8 @@ pub(crate) struct DirectState<P> {
     delayed: DelayedAcks<P>,
     outbox: Outbox<P>,
     inbox: Inbox,
-    /// Whether the current packet has already triggered a `DIRECT_HELD`. Allowing only one prevents amplification.
+    /// Whether the current packet has already triggered a `DIRECT_HELD` response, which means "received, but not yet
+    /// persisted". Allowing only one per packet prevents amplification.
     has_sent_held: bool,
 }
 
@@ -192,7 +193,8 @@ impl<P: Peer> DirectState<P> {
         } else if !self.inbox.unsaved.contains((from.sender, sequence)) {
             self.queue_ack(cx, Target::answer(from), to, Answer { sequence, taken });
         } else if !core::mem::replace(&mut self.has_sent_held, true) {
-            // Without a response, the sender would mistake a slow disk for a network failure.
+            // Report that the message has arrived but is not persisted yet. Without a response, the sender would
+            // mistake a slow disk for a network failure.
             self.answers.push(cx.stats, Target::answer(from), Intent::Held(Held { to, sequence }));
         }
     }
@@ -276,7 +278,8 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
         match intent {
             Intent::Message { to, sequence, .. } => {
                 self.outbox.write(cx, to, sequence, packet);
-                // Piggyback acks only on small datagrams, which can get through where frames and large datagrams fail.
+                // Piggyback acks only on small datagrams, which can get through where stream traffic and large
+                // datagrams fail.
                 if target.lane == Lane::Datagram && packet.len() < SHORT {
                     self.delayed.write(&target.addr, packet);
                 }
@@ -289,7 +292,7 @@ impl<P: Peer> Protocol<P> for DirectState<P> {
     }
 }
 
-/// Maximum length of a message on a lane: it has to fit into one packet.
+/// Maximum length of a message on a lane (datagram or stream). A message has to fit into one packet.
 fn max_len(config: &Config, lane: Lane) -> usize {
     config.longest(lane).saturating_sub(OVERHEAD).min(config.direct.max_payload)
 }

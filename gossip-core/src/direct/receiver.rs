@@ -32,11 +32,12 @@ const INITIAL_LIMIT: usize = 32 << 10;
 const DATAGRAMS: usize = Lane::Datagram as usize;
 const FRAMES: usize = Lane::Stream as usize;
 
-/// The state of the non-exempt messages on one lane.
+/// The flow control state of one lane (datagram or stream). It ignores the small messages that are exempt from the
+/// limit on bytes in flight.
 #[derive(Clone, Copy, Debug, Default)]
 struct LaneState {
     in_flight: usize,
-    /// When a non-exempt message on this lane was last acked.
+    /// When a message that counts against this lane's in-flight limit was last acked.
     progress_at: Instant,
     /// The extended deadline for messages that are only waiting behind others.
     deadline: Instant,
@@ -63,7 +64,8 @@ pub(super) struct Receiver {
     pub(super) timer: Option<Instant>,
     last_round: Round,
     lanes: [LaneState; 2],
-    /// Number of exempt messages. `waiting` counts the messages in [`Stage::Waiting`].
+    /// Number of messages that bypass the limit on bytes in flight. `waiting` counts the messages in
+    /// [`Stage::Waiting`].
     exempt: usize,
     waiting: usize,
     transmissions: u64,
@@ -72,7 +74,7 @@ pub(super) struct Receiver {
     /// When the last response arrived. `rejection` is set if it reported a full inbox.
     answered_at: Instant,
     rejection: Option<Undelivered>,
-    /// The congestion window for datagrams. Frames rely on TCP's congestion control.
+    /// The congestion window for datagrams. Messages on the stream rely on TCP's congestion control.
     limit: Limit,
     sensor: QueueSensor,
     stall_detector: Option<StallDetector>,
@@ -213,8 +215,8 @@ impl Receiver {
     fn queue_waiting<P: Peer>(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, queue: &mut SendQueue<P>) {
         let max_in_flight = cx.table.link_to(Some(row)).max_in_flight();
         let limits = [max_in_flight.max(INITIAL_LIMIT).min(self.limit.bytes()), max_in_flight];
-        // On a saturated uplink, prioritise small messages so that a vote is not delayed for seconds. Otherwise
-        // preserve the send order.
+        // On a saturated uplink, prioritise small messages so that, for example, a consensus vote is not delayed for
+        // seconds. Otherwise preserve the send order.
         let is_uplink_full = cx.uplink.backlog.has_room_at() > cx.now || cx.uplink.limit(cx.now).is_some();
         for at in 0..self.messages.len() {
             let Some(message) = self.messages[at].as_ref().filter(|it| it.stage == Stage::Waiting) else { continue };
@@ -327,8 +329,8 @@ impl Receiver {
         }
     }
 
-    /// Marks earlier transmissions among the first `count` messages as overtaken. Their acks get a grace period to
-    /// arrive.
+    /// Handles the ack of a later transmission on `lane`, by marking the earlier ones among the first `count` messages
+    /// as overtaken. They are declared lost unless their own acks arrive within a grace period.
     fn overtake<P: Peer>(&mut self, cx: &Cx<'_, P>, lane: Lane, order: u64, count: usize) {
         for at in 0..count {
             let is_earlier = |it: &Pending| it.lane == lane && it.order < order && matches!(it.stage, Stage::Sent(_));

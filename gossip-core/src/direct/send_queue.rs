@@ -9,7 +9,7 @@ use crate::lane::Lane;
 use crate::protocol::{Intents, MAX_FRAMES, Target};
 use crate::stats::Stats;
 
-/// A round of the stream lane, in which each receiver gets at most one frame.
+/// The number of a round-robin pass over the receivers, in which each gets at most one frame on the stream lane.
 pub(super) type Round = u64;
 
 #[derive(Debug)]

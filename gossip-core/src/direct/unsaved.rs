@@ -17,7 +17,7 @@ pub(super) struct Unsaved {
     pub(super) port: Option<u8>,
     /// The unsaved messages, in order of delivery to the application.
     arrivals: VecDeque<MessageKey>,
-    /// The messages whose senders are still waiting for a result.
+    /// The unsaved messages whose senders are still waiting for a result.
     open: BTreeSet<MessageKey>,
     /// Deadlines of pending messages from this node to itself, which bypass the outbox.
     own: VecDeque<(Instant, MessageKey)>,

@@ -156,8 +156,10 @@ impl<'a, P: Peer> Members<'a, P> {
         measured.or_else(|| Some(self.table.state(a).coordinate?.round_trip(self.table.state(b).coordinate?)))
     }
 
-    /// Returns the verdict that explains why a member is down. A member that was down and was then marked as left keeps
-    /// its verdict. Returns `None` for a member that has not been seen since this node restarted. Takes constant time.
+    /// Returns the details of why a member was declared down.
+    ///
+    /// A member that was down and was then marked as left keeps them. Returns `None` for a member that has not been
+    /// seen since this node restarted. Takes constant time.
     pub fn why(&self, id: NodeId) -> Option<&'a Verdict> {
         self.table.state(self.table.find(id)?).verdict()
     }

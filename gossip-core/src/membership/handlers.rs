@@ -30,7 +30,7 @@ use crate::wire::{Writer, tag};
 
 /// Number of random members sent to a joiner instead of the member table when table transfers are being rate-limited.
 const MEMBERS_SENT_WHEN_BUSY: usize = 8;
-/// Maximum number of live members for which a joiner receives the whole table.
+/// A joiner receives the whole member table from its contact if the cluster has at most this many live members.
 const MAX_SMALL_TABLE_SIZE: u64 = 64;
 
 impl<P: Peer> Membership<P> {
@@ -76,7 +76,7 @@ impl<P: Peer> Membership<P> {
         } else if self.on_goodbye_ack(probe.number) {
             // The ping announced that this node is leaving, and the sender now knows that.
         } else if self.on_recheck_ack(cx, from.sender, probe.number) {
-            // The ping went to a member that this node declared down while it may itself have been isolated.
+            // The ping rechecked a member that this node declared down during a possible partition.
         } else if self.size_prober.handle_answer(probe.number) {
             // The ping was a path MTU probe.
         } else if let Some(requester) = self.indirect.on_ack(probe.number, from.sender) {
@@ -145,7 +145,8 @@ impl<P: Peer> Membership<P> {
             return;
         }
 
-        // Earlier acks may have suggested that the joiner knows this node's short name. Revert to the full identity.
+        // Earlier acks may have suggested that the joiner can resolve this node's short name (a 4-byte hash of its
+        // identity). Revert to sending the full identity.
         self.handle_who_are_you(cx, from);
         if !self.cookies.verify(cx.now, from.addr, from.sender.id, join.cookie) {
             let cookie = self.cookies.make(cx.now, from.addr, from.sender.id);
@@ -208,7 +209,7 @@ impl<P: Peer> Membership<P> {
                 handshake.merge = Merge::Always;
             }
             // If this node considers the contact down, notify the contact now, because it may get no other chance to
-            // refute the verdict.
+            // refute its reported failure.
             if let Some(index) = down_sender(cx, from) {
                 self.send_verdict(cx, from, index);
             }
@@ -245,8 +246,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles WHO_ARE_YOU, which means that the sender cannot resolve this node's short name. Later packets to it
-    /// carry the full identity.
+    /// Handles WHO_ARE_YOU, which means that the sender cannot resolve this node's short name (a 4-byte hash of its
+    /// identity). Later packets to it carry the full identity.
     pub(super) fn handle_who_are_you(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if let Some(index) = cx.table.find_addr(from.addr) {
             cx.table.row_mut(index).knows_me = false;
@@ -286,7 +287,7 @@ impl<P: Peer> Membership<P> {
         self.notify_if_down(cx, from);
     }
 
-    /// If this node considers the sender down, immediately sends it the verdict, which the sender can then refute
+    /// If this node considers the sender down, immediately tells it so, which lets the sender refute the failure
     /// (Lifeguard's buddy system, §IV-C).
     #[cfg_attr(feature = "fast", inline)]
     pub(super) fn notify_if_down(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
@@ -297,8 +298,8 @@ impl<P: Peer> Membership<P> {
 
     #[cfg_attr(feature = "fast", cold)]
     fn notify_down_sender(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex) {
-        // A recheck pings the member's advertised address with a datagram. If the packet arrived any other way, skip
-        // the recheck and send the verdict.
+        // A tentative failure is normally rechecked first, with a datagram ping to the member's advertised address. If
+        // this packet arrived any other way, skip the recheck and tell the sender that it was declared down.
         let can_recheck = from.is_known() && from.lane == Lane::Datagram;
         if !can_recheck || self.may_correct(cx, from, index) {
             self.send_verdict(cx, from, index);

@@ -82,9 +82,9 @@ use crate::time::Instant;
 use crate::wire::membership::{Claim, Join, Ping, Probe, Record, Section, Welcome};
 use crate::wire::{Item as _, Writer, tag};
 
-/// Maximum number of intents queued for datagrams.
+/// Maximum number of packets (*intents*) queued for sending as datagrams.
 const MAX_INTENTS: usize = 4096;
-/// Maximum size of a member's hints in bytes, which is enough for a few multiaddresses.
+/// Maximum size of a member's transport hints in bytes, which is enough for a few multiaddresses.
 pub(crate) const MAX_HINTS: usize = 256;
 
 /// State of the membership protocol. The other protocols read the member table that it maintains.
@@ -182,14 +182,14 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Dequeues the next intent of the highest priority class, such as a ping or an ack.
+    /// Dequeues the next outgoing packet of the highest priority class, such as a ping or an ack.
     pub(crate) fn poll_urgent(&mut self, table: &mut Table<P>, lane: Lane) -> Option<(Target<P>, Intent)> {
         let urgent = self.intents.pop_urgent(lane)?;
         table.paths.own_delay.is_backlogged = self.intents.has_urgent();
         Some(urgent)
     }
 
-    /// Whether an intent of the highest priority class is queued.
+    /// Whether a packet of the highest priority class, such as a ping or an ack, is queued.
     pub(crate) fn has_urgent(&self) -> bool {
         self.intents.has_urgent()
     }
@@ -199,7 +199,8 @@ impl<P: Peer> Membership<P> {
         self.handshakes.is_awaited()
     }
 
-    /// Exchanges profiles with a member, and pings it. The ping and its ack carry the fingerprints of all protocols.
+    /// Exchanges profiles (metadata, hints and zone) with a member, and pings it. The ping and its ack carry each
+    /// protocol's state hash, which shows whether the two nodes are in sync.
     #[cfg(feature = "kv")]
     pub(crate) fn ask_for_state(&mut self, cx: &mut Cx<'_, P>, source: MemberIndex) {
         let to = Target::member(cx.table, source);
@@ -266,7 +267,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Asks the sender for its full identity, because its short name is unknown.
+    /// Asks the sender for its full identity, because its short name (the 4-byte hash in the packet header) is unknown.
     pub(crate) fn request_identity(&mut self, cx: &mut Cx<'_, P>, source: &Source<'_, P>) {
         self.intents.push(cx.stats, Target::answer(source), Intent::WhoAreYou);
     }
@@ -378,8 +379,9 @@ impl<P: Peer> Protocol<P> for Membership<P> {
                 return Self::write_padding(packet);
             }
             Intent::ConflictProbe(number) | Intent::Goodbye(number) => {
-                // In a goodbye, the record announces that this node is leaving. In a conflict probe, it makes the
-                // request longer than the response, as the anti-amplification limit requires.
+                // Include this node's record. In a goodbye, the record announces that this node is leaving. In a
+                // conflict probe, it makes the request longer than the response, as the anti-amplification limit
+                // requires.
                 self.write_records(cx, &[ME], packet);
                 Section::Ping(Ping { probe: Probe { number, fingerprint }, promise: 0 })
             }
@@ -443,7 +445,8 @@ impl<P: Peer> Protocol<P> for Membership<P> {
     }
 
     fn has_gossip(&self) -> bool {
-        // Notices are not piggybacked. They are sent only in dedicated gossip packets, which set `lazy.due`.
+        // Notices (short announcements of updates) are not piggybacked. They are sent only in dedicated gossip packets,
+        // which set `lazy.due`.
         self.updates.len() > 0 || self.lazy.due
     }
 }

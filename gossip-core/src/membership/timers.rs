@@ -103,7 +103,8 @@ impl<P: Peer> Membership<P> {
                 self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Gossip);
             }
         }
-        // The packets have not been encoded yet, so only the next round can tell whether any updates remain.
+        // Schedule another round. The packets have not been encoded yet, so only that round can tell whether any
+        // updates remain.
         if updates || profiles {
             let config = &cx.config.membership;
             let is_urgent = updates || !self.profiles.is_stalled();

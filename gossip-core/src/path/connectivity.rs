@@ -8,7 +8,7 @@ pub(crate) enum Connectivity {
     Direct,
     /// This node has used a relay, or knows a member that needs one.
     Relayed,
-    /// Datagrams get no responses, so only the stream lane is usable.
+    /// Datagrams get no responses, so only the stream transport, such as TCP, is usable.
     StreamOnly,
 }
 

@@ -24,7 +24,8 @@ const QUEUE_TIME: Duration = Duration::from_millis(250);
 const MAX_QUEUE_BYTES: u64 = 768 << 10;
 /// Bytes that may always be in flight to a member.
 const MIN_IN_FLIGHT: usize = 16 << 10;
-/// Frames to a member may get as little as `1 / SHARES` of the measured rate, because other traffic shares the link.
+/// Stream transfers to a member may get as little as `1 / SHARES` of the measured rate, because other traffic shares
+/// the link.
 const SHARES: u32 = 4;
 
 /// The measured throughput of a path in one direction.

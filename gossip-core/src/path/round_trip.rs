@@ -73,7 +73,7 @@ impl RoundTrip {
         Self { variation: PackedDuration::new(variation), ..self }
     }
 
-    /// An estimate with this round trip and an unknown variation.
+    /// Creates an estimate with this round-trip time and an unknown variation.
     pub(crate) fn with_unknown_variation(rtt: Duration) -> Self {
         Self {
             smoothed: PackedDuration::new(PackedDuration::from_duration(rtt).units().max(1)),

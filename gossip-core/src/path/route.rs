@@ -7,8 +7,8 @@ use crate::lane::Lane;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// How long a validated address stays usable after its last packet, for datagrams and for frames. NATs keep a mapping
-/// for at least 30 s, and idle connections are closed after a minute.
+/// How long a validated address stays usable after its last packet, for datagrams and for streams respectively. NATs
+/// keep a mapping for at least 30 s, and idle connections are closed after a minute.
 const LEASES: [Duration; 2] = [Duration::from_secs(12), Duration::from_secs(50)];
 
 /// An address validated by an echo exchange, and when the member last sent from it.
@@ -23,10 +23,10 @@ pub(crate) struct Binding<P> {
 pub(crate) struct Route<P, R> {
     /// Whether the member has responded to datagrams at its advertised address.
     pub(crate) is_direct: bool,
-    /// The validated address for each lane.
+    /// The validated address for each lane (datagram and stream).
     pub(crate) bound: [Option<Binding<P>>; 2],
     pub(crate) is_stream_only: bool,
-    /// The relay that was found, or that the member uses.
+    /// The relay through which to reach the member: one that a search has found, or one that the member itself uses.
     pub(crate) via: Option<R>,
 }
 

@@ -15,13 +15,14 @@ use crate::time::Instant;
 pub(crate) const SHORT: usize = 508;
 /// Time after which longer datagrams are tried again on a path (RFC 8899, section 5.1.1: PMTU_RAISE_TIMER).
 const RAISE_TIMEOUT: Duration = Duration::from_secs(600);
-/// Maximum number of narrow paths tracked. At the limit, the oldest is evicted.
+/// Maximum number of narrow (small-MTU) paths tracked. At the limit, the oldest is evicted.
 const MAX: usize = 256;
 
-/// The known narrow paths. They are keyed by address, because a contact (seed node) may not be a known member yet.
+/// The paths known to be narrow, meaning that they cannot carry full-size datagrams. They are keyed by address, because
+/// a contact (seed node) may not be a known member yet.
 #[derive(Debug)]
 pub(crate) struct PacketSizes<P> {
-    /// The peers on narrow paths, and when each was detected.
+    /// The peers whose paths have a small MTU, and when each was detected.
     narrow: BTreeMap<P, Instant>,
 }
 
@@ -49,7 +50,7 @@ struct Probe<P> {
 pub(crate) enum Step<P> {
     /// Send a ping of full length and a short one, with these numbers.
     Ping { to: P, long: u32, short: u32 },
-    /// Only short pings were answered.
+    /// Only the small pings were acked, so the path to this peer has a small MTU.
     Narrow(P),
     /// The probe has ended without a result.
     Undecided,
@@ -60,7 +61,7 @@ impl<P: Peer> PacketSizes<P> {
         Self { narrow: BTreeMap::new() }
     }
 
-    /// Marks a path as narrow, and returns whether this is new information.
+    /// Records that the path to a peer has a small MTU, and returns whether this is new information.
     pub(crate) fn mark_narrow(&mut self, now: Instant, peer: &P) -> bool {
         if self.narrow.len() >= MAX && !self.narrow.contains_key(peer) {
             let oldest = self.narrow.iter().min_by_key(|(_, since)| **since).map(|(peer, _)| peer.clone());

@@ -8,8 +8,8 @@ use crate::time::Instant;
 
 /// How long the stream lane is avoided after a connection attempt fails or a frame times out.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
-/// How long frames are fragmented into datagrams after one goes unanswered. This gives the transport time to report a
-/// dead connection.
+/// How long frames (packets meant for the stream) are fragmented into datagrams after one goes unanswered. This gives
+/// the transport time to report a dead connection.
 const FRAGMENT_PERIOD: Duration = Duration::from_secs(10);
 
 /// The health of the stream lane to a member, as observed by direct messages. Returned by
@@ -42,7 +42,8 @@ pub(crate) struct Stream {
     /// When a frame was last sent to the member as datagram fragments, without a relay.
     #[cfg(feature = "kv")]
     pub(crate) in_pieces_at: Option<Instant>,
-    /// Until this time, no payloads are streamed from the member because requested frames did not arrive.
+    /// Until this time, large payloads are not fetched from the member over the stream, because data requested that way
+    /// did not arrive.
     #[cfg(feature = "broadcast")]
     silent_until: Instant,
     /// Whether a frame has been acknowledged and none has timed out since.
@@ -83,7 +84,8 @@ impl Stream {
         self.fragment_until = Instant::ZERO;
     }
 
-    /// Whether frames should be fragmented into datagrams.
+    /// Whether the stream has recently been unresponsive, so that its frames should be sent as datagram fragments
+    /// instead.
     pub(crate) fn is_doubted(&self, now: Instant) -> bool {
         now < self.fragment_until
     }

@@ -10,13 +10,14 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Turns {
     last_at: Instant,
-    /// The last late turn. It is cleared once the node has run on time for a full grace period.
+    /// The last late iteration (*turn*) of the event loop. It is cleared once the node has run on time for a full grace
+    /// period.
     late: Option<LateTurn>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct LateTurn {
-    /// Time since the previous turn.
+    /// Time since the previous iteration of the event loop.
     gap: Duration,
     is_stall: bool,
     /// The end of the grace period in which the driver can read the packets that have queued up.
@@ -24,8 +25,8 @@ struct LateTurn {
 }
 
 impl Turns {
-    /// Records a turn that was scheduled for `due`. The turn is late if it runs more than `grace` after that. Returns
-    /// whether the node had stalled.
+    /// Records a *turn* (an iteration of the event loop) that was scheduled for `due`. The turn is late if it runs more
+    /// than `grace` after that. Returns whether the node had stalled.
     ///
     /// A late turn that follows a similar one within the grace period is not a stall. This prevents the grace period
     /// from being renewed indefinitely, so that timers fire however slow the loop is.
@@ -43,7 +44,7 @@ impl Turns {
         is_stall
     }
 
-    /// Returns the interval between turns of a slow loop, or zero if the loop meets its deadlines.
+    /// Returns the interval between iterations of a slow event loop, or zero if the loop meets its deadlines.
     #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn pace(&self) -> Duration {
         self.late.filter(|late| !late.is_stall).map_or(Duration::ZERO, |late| late.gap)
@@ -54,8 +55,10 @@ impl Turns {
         self.late.is_some_and(|late| late.is_stall && now < late.grace_until)
     }
 
-    /// Adapts a response timeout to a slow event loop. An equally slow peer takes up to two turns to respond. The
-    /// timeout expires one turn later, because the driver may fire timers before it reads the response.
+    /// Adapts a response timeout to a slow event loop.
+    ///
+    /// An equally slow peer takes up to two loop iterations to respond. The timeout expires one iteration later,
+    /// because the driver may fire timers before it reads the response.
     pub(crate) fn fit_timeout(&self, timeout: Duration, round_trip: Duration) -> Duration {
         let pace = self.pace();
         if pace.is_zero() { timeout } else { round_trip.max(pace * 2) + pace / 2 }

@@ -19,13 +19,15 @@ pub(crate) enum Merge {
 }
 
 impl<P: Peer> AddressBook<P> {
-    /// Returns the minimum merge policy for any join request to this address.
+    /// Returns the merge policy that any join request to this address gets at least. A contact at which no member has
+    /// been seen yet may always merge its cluster with this one.
     pub(in crate::membership) fn min_merge(&self, addr: &P) -> Merge {
         let is_new_contact = self.get(addr).is_some_and(|entry| entry.is_named() && entry.state == State::Unseen);
         if is_new_contact { Merge::Always } else { Merge::Never }
     }
 
-    /// Returns the merge policy for retrying a missing contact.
+    /// Returns whether retrying a missing contact (seed node) may merge its cluster with this one: always, or only if
+    /// the responder is a known member.
     pub(super) fn merge_for_contact(&self, entry: &Entry, is_alone: bool) -> Merge {
         if is_alone || self.has_keyring && entry.source.is_name() { Merge::Always } else { Merge::IfKnown }
     }

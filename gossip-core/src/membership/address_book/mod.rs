@@ -83,7 +83,7 @@ impl<P: Peer> AddressBook<P> {
         true
     }
 
-    /// Updates the entry for a member whose table row has changed.
+    /// Updates the address book after a member's row in the member table has changed.
     pub(super) fn follow(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
         let row = cx.table.row(index);
         let Some(entry) = self.entries.get_mut(&row.addr) else { return };
@@ -97,7 +97,8 @@ impl<P: Peer> AddressBook<P> {
         self.set_state(cx, &row.addr, row.status.into());
     }
 
-    /// Records that a member is reachable at `addr`. If the member is behind NAT, its row has a different address.
+    /// Records that a member is reachable at `addr`. If the member is behind NAT, the member table lists a different
+    /// address for it.
     pub(super) fn record_member(&mut self, cx: &Cx<'_, P>, addr: &P) {
         self.set_state(cx, addr, State::Member);
     }

@@ -18,8 +18,10 @@ use crate::wire::membership::Ping;
 /// The retry delay for a contact is the time for which it has been missing, divided by this value.
 const RETRY_DELAY_DIVISOR: u32 = 16;
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
-/// How long a contact is also retried between rounds after it leaves. It may restart without its state, in which case
-/// it forms a separate cluster until another member contacts it.
+/// How long after a contact (seed node) leaves it is retried more often than `membership.reconnect_interval`.
+///
+/// The contact may restart without its state, in which case it forms a separate cluster until another member contacts
+/// it.
 pub(crate) const RESTART_TIME: Duration = Duration::from_secs(30);
 /// Limits the cluster-wide retry rate during `RESTART_TIME`. In a cluster of up to this size, each member retries the
 /// contact three times per `membership.join_retry`. In a larger one, each retries proportionally less often.
@@ -73,7 +75,8 @@ impl<P: Peer> AddressBook<P> {
         self.timer.is_urgent && names.peek().is_some() && names.all(Entry::is_missing_contact)
     }
 
-    /// Schedules the next retry between rounds, if one is needed.
+    /// Schedules the next early retry of a contact (seed node), if one is needed before the next periodic round of
+    /// retries.
     pub(super) fn plan(&mut self, cx: &Cx<'_, P>) {
         let retry = cx.config.membership.join_retry;
         let eager_pause = retry / 3 * cx.table.live().len().div_ceil(EAGER_MEMBERS).max(1) as u32;
@@ -115,8 +118,8 @@ impl<P: Peer> Membership<P> {
             // If this node receives nothing, its datagrams may be blocked. Send a join as well, because only a join
             // gets a response over the stream transport.
             let needs_join = self.is_isolated(cx) && cx.config.transport.stream.is_some();
-            // If both sides have declared each other down, an encrypted ping does not authenticate the sender
-            // sufficiently. A join does, through its cookie.
+            // If both sides have declared each other down, an encrypted ping does not prove which member sent it. When
+            // members must have key pairs, send a join as well, because its cookie exchange authenticates the sender.
             #[cfg(feature = "identities")]
             let needs_join = needs_join || self.takes_unsigned() == Some(false);
             if needs_join {
@@ -138,7 +141,7 @@ impl<P: Peer> Membership<P> {
         self.retry_contact(cx, true, &|entry| entry.source != AddressSource::Snapshot);
     }
 
-    /// Sends a join request to the due contact that was tried least recently.
+    /// Sends a join request to one contact (seed node): of those that are due for a retry, the least recently tried.
     fn retry_contact(&mut self, cx: &mut Cx<'_, P>, is_alone: bool, is_due: &dyn Fn(&Entry) -> bool) {
         let book = &mut self.address_book;
         let due = book.entries.iter_mut().filter(|(_, entry)| is_due(entry));
@@ -153,7 +156,8 @@ impl<P: Peer> Membership<P> {
     pub(in crate::membership) fn ping_a_down_member(&mut self, cx: &mut Cx<'_, P>) -> Option<MemberIndex> {
         let index = cx.table.random_down(cx.rng)?;
         let number = self.recheck_number(cx, index);
-        // The member may be able to receive but not send, so it must not treat this ping as proof of connectivity.
+        // `DEAF` tells the member not to treat this ping as proof of connectivity, because the member may be able to
+        // receive but not send.
         self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Ping { number, promise: Ping::DEAF });
         Some(index)
     }

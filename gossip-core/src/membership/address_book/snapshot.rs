@@ -61,9 +61,10 @@ impl<P: Peer> AddressBook<P> {
         self.get(addr).is_some_and(|entry| entry.state == State::Remembered)
     }
 
-    /// Estimates the number of absent members when only their addresses are known. Members may have returned with new
-    /// addresses, so each of the `rows` in the member table is assumed to be one of the members from before the
-    /// restart.
+    /// Estimates how many members from before the restart are still missing, when only their addresses are known.
+    ///
+    /// Members may have returned with new addresses, so each of the `rows` in the member table is assumed to be one of
+    /// the members from before the restart.
     pub(in crate::membership) fn unnamed(&self, rows: usize) -> usize {
         self.remembered().take(self.restored.cluster_size.saturating_sub(rows)).count()
     }

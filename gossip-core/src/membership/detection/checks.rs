@@ -23,19 +23,21 @@ use crate::peer::Peer;
 use crate::time::Instant;
 use crate::wire::membership::Claim;
 
-/// Maximum number of open checks. At the limit, failure reports are dropped, and anti-entropy redelivers them later.
+/// Maximum number of open checks (in-flight probes). At the limit, failure reports are dropped, and anti-entropy
+/// redelivers them later.
 pub(in crate::membership) const MAX_CHECKS: usize = 1024;
 /// Number of recent pings per check whose send times are kept for measuring the round-trip time.
 const MAX_TIMED_PINGS: usize = 8;
-/// Maximum number of checks retained after closing without an ack, so that late acks still yield round-trip samples.
+/// Maximum number of probes that are remembered after ending without an ack, so that late acks still yield round-trip
+/// samples.
 const MAX_UNANSWERED: usize = 32;
-/// The age at which a retained check can be evicted.
+/// The age at which an unacknowledged probe, kept in case its ack arrives late, can be evicted.
 const MAX_LAG: Duration = Duration::from_secs(30);
-/// The check index of a member that has no open check.
+/// The sentinel index for a member that has no open check (in-flight probe).
 pub(in crate::membership) const NONE: u16 = u16::MAX;
 const _: () = assert!(MAX_CHECKS < NONE as usize);
 
-/// The stage that a check has reached.
+/// The stage that a probe of one member has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Stage {
     Direct,
@@ -55,11 +57,12 @@ pub(in crate::membership) struct PendingClaim {
 /// The state of a check's indirect probes. *Helpers* are the members asked to ping the target.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::membership) struct Helpers {
-    /// The request id shared by all ping requests of this check.
+    /// The request id shared by all indirect ping requests of this probe.
     pub(in crate::membership) request_number: u32,
     /// Number of rounds of indirect probes so far.
     pub(in crate::membership) rounds: u8,
-    /// The check does not end before this time, even if all helpers have replied.
+    /// The earliest time at which this round of indirect probes may end, even if all helpers have replied. This leaves
+    /// time to search for a relay.
     pub(in crate::membership) earliest_end: Instant,
     /// Number of helpers in the current round that have not replied yet.
     pub(in crate::membership) pending: u8,
@@ -77,7 +80,7 @@ pub(in crate::membership) struct Check {
     pub(in crate::membership) silent_since: Instant,
     /// When this node sent the first ping.
     pub(super) opened_at: Instant,
-    /// Whether the check was started by a [roll call](super::roll_call).
+    /// Whether the probe is part of a [roll call](super::roll_call), which probes all members after a mass failure.
     pub(super) is_roll_call: bool,
     pub(super) stage: Stage,
     /// When the next step is due.
@@ -140,18 +143,19 @@ impl Check {
     }
 }
 
-/// All open checks. The member table stores each member's index into `open`.
+/// All open checks (in-flight probes). The member table stores each member's index into `open`.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Checks {
     open: Vec<Check>,
     /// Checks that were closed without an ack. The ack may still arrive if either side is slow to read its packets.
     unanswered: VecDeque<Check>,
-    /// No check is due before this time.
+    /// A lower bound on the deadlines of all open checks, used to set the timer.
     next_deadline: Option<Instant>,
 }
 
 impl Checks {
-    /// Opens a check, or returns `None` if too many are open. `number` must be random, so that acks cannot be forged.
+    /// Opens a check (the state of one probe), or returns `None` if too many are open. `number` must be random, so that
+    /// acks cannot be forged.
     pub(in crate::membership) fn open<P: Peer>(
         &mut self,
         table: &mut Table<P>,
@@ -184,7 +188,7 @@ impl Checks {
         self.open.last_mut()
     }
 
-    /// Closes the check of a member, if there is one.
+    /// Ends the in-flight probe of a member, if there is one.
     pub(in crate::membership) fn close<P: Peer>(&mut self, table: &mut Table<P>, index: MemberIndex) -> Option<Check> {
         let at = core::mem::replace(&mut table.state_mut(index).check, NONE);
         if at == NONE {
@@ -192,7 +196,7 @@ impl Checks {
         }
         let closed = self.open.swap_remove(usize::from(at));
         if self.open.is_empty() {
-            // In the common case the only check has just been acked, so cancel the timer.
+            // Usually only one probe is in flight and it has just been acked, so the timer is no longer needed.
             self.next_deadline = None;
         }
         if let Some(moved) = self.open.get(usize::from(at)) {
@@ -242,7 +246,7 @@ impl Checks {
         self.open.get_mut(usize::from(table.state(index).check))
     }
 
-    /// Returns the check whose ping requests have this number.
+    /// Returns the in-flight probe whose indirect ping requests have this request id.
     pub(super) fn find_by_request(&mut self, number: u32) -> Option<&mut Check> {
         self.open.iter_mut().find(|check| check.helpers.rounds > 0 && check.helpers.request_number == number)
     }

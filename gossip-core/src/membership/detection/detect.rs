@@ -51,7 +51,7 @@ impl<P: Peer> Membership<P> {
         self.queue_ping(cx, index, promise);
     }
 
-    /// Queues the next ping of the member's open check. Does nothing without a check.
+    /// Queues the next ping of the in-flight probe of this member. Does nothing if there is no such probe.
     pub(in crate::membership) fn queue_ping(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -68,15 +68,15 @@ impl<P: Peer> Membership<P> {
             self.intents.push(cx.stats, Target::member(cx.table, index), Intent::PingAnyGeneration(number));
         }
 
-        // Promises are encoded in hundredths of a second, with 0 for none. `DEAF` means that this node receives no
-        // packets.
+        // The promised time until the next ping is encoded in hundredths of a second, with 0 for none. `DEAF` means
+        // that this node receives no packets.
         let to_hundredths = |time| u16::try_from(millis(time).div_ceil(10)).unwrap_or(0) % Ping::DEAF;
         let promise_field = if self.is_isolated(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
         let to = Target::member(cx.table, index);
         self.intents.push(cx.stats, to, Intent::Ping { number, promise: promise_field });
     }
 
-    /// Schedules the next step of the member's check for `timeout` from now.
+    /// Schedules the next step of the in-flight probe of this member for `timeout` from now.
     pub(super) fn set_check_timer(&mut self, cx: &Cx<'_, P>, index: MemberIndex, timeout: Duration) {
         let deadline = cx.now + timeout;
         if let Some(check) = self.checks.get_mut(cx.table, index) {
@@ -85,7 +85,7 @@ impl<P: Peer> Membership<P> {
         self.checks.wake_by(deadline);
     }
 
-    /// Advances every check whose deadline has passed without an ack.
+    /// Advances every in-flight probe whose deadline has passed without an ack.
     pub(in crate::membership) fn run_checks(&mut self, cx: &mut Cx<'_, P>) {
         while let Some(index) = self.checks.due(cx.now) {
             let row = cx.table.row(index);
@@ -112,7 +112,8 @@ impl<P: Peer> Membership<P> {
             return self.set_check_timer(cx, index, ack_timeout(cx, index));
         }
 
-        // An unanswered first ping counts as packet loss, unless a roll call expects many members to be down.
+        // An unanswered first ping counts as packet loss, except in a roll call (a probe of all members after a mass
+        // failure), where many targets are expected to be down.
         if check.pings_sent == 1 && !check.is_roll_call {
             cx.table.loss.sample(false);
         }
@@ -127,10 +128,12 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Sends the next ping that verifies a claim, or accepts the claim after the last one.
+    /// Sends the next ping that verifies a report that a member is down or has left. If the last ping has gone
+    /// unanswered, accepts the report instead.
     fn verify_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) {
         let Some(check) = self.checks.get(cx.table, index) else { return };
-        // Claims are verified without helpers, so they need more direct pings, especially on a lossy network.
+        // Failure reports are verified without indirect probes, so they need more direct pings, especially on a lossy
+        // network.
         let max_pings = DIRECT_PINGS + timing::conclusive_pings(cx) / 4;
         // The pings are sent in a burst, and only the last one gets a full timeout.
         let timeout = match max_pings.saturating_sub(check.pings_sent) {
@@ -142,7 +145,7 @@ impl<P: Peer> Membership<P> {
         self.set_check_timer(cx, index, timeout);
     }
 
-    /// Whether the member has missed a ping of its open check, or has been reported down. If so, gossip sent to the
+    /// Whether the member has missed a ping of an in-flight probe, or has been reported down. If so, gossip sent to the
     /// member may be wasted.
     pub(crate) fn may_be_down(&self, table: &Table<P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(table, index) else { return false };
@@ -168,7 +171,9 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Whether the member is overloaded rather than down: its ack is overdue, but a ping or another response has
-    /// arrived from it since the ack was due. Pings marked as `DEAF` do not count.
+    /// arrived from it since the ack was due.
+    ///
+    /// Pings marked as `DEAF`, whose sender receives no packets, do not count.
     pub(in crate::membership) fn is_slow_but_alive(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(cx.table, index) else { return false };
         let timeout = ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
@@ -176,7 +181,8 @@ impl<P: Peer> Membership<P> {
         check.last_response.is_some_and(|at| at > ack_due) || cx.table.state(index).was_heard_after(ack_due)
     }
 
-    /// Records a response in the sender's open check. Even a late response proves that the sender can receive and send.
+    /// If the sender is being probed, records that it has responded. Even a late response proves that the sender can
+    /// receive and send.
     pub(in crate::membership) fn record_response(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>) {
         let check = from.row.and_then(|index| self.checks.get_mut(cx.table, index));
         if let Some(check) = check.filter(|check| check.member == from.sender) {
@@ -221,8 +227,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// If an ack belongs to a check, records its round-trip time and closes the check. Returns whether the ack belonged
-    /// to a check.
+    /// If an ack belongs to a check (a probe of one member), records its round-trip time and closes the check. Returns
+    /// whether the ack belonged to a check.
     pub(in crate::membership) fn on_check_ack(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -261,14 +267,15 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Handles an ack for a check that has already been closed. Returns whether there was such a check.
+    /// Handles an ack that arrives after its probe has ended. Returns whether the ack matched such a probe.
     fn on_late_ack(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex, number: u32) -> bool {
         let Some((check, rtt)) = self.checks.find_closed(cx.now, from.sender, number) else { return false };
         if from.lane != Lane::Datagram || check.is_from_before_stall(number) {
             return true;
         }
         if check.helpers.replies == 0 {
-            // No helper replied in time either, so all paths may be this slow.
+            // None of the members asked for an indirect probe replied in time either, so the delay may affect all
+            // paths. Count it as network latency instead of blaming the target.
             self.on_rtt_sample(cx, index, rtt);
         } else {
             timing::measure_peer_delay(cx, index, rtt);
@@ -280,7 +287,8 @@ impl<P: Peer> Membership<P> {
     fn on_rtt_sample(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) {
         let has_caught_up = cx.table.record_rtt(cx.now, index, rtt);
         if has_caught_up {
-            // This node had been reading all packets late, which inflated the timeouts of open checks. Shorten them.
+            // This node had been reading all packets late, which inflated the timeouts of in-flight probes. Shorten
+            // them.
             let deadline = cx.now + cx.table.typical_response_timeout() + cx.config.membership.probe_timeout;
             for check in self.checks.iter_mut() {
                 check.deadline = check.deadline.min(deadline);

@@ -13,7 +13,7 @@ pub(in crate::membership) struct FalseVerdicts {
 }
 
 impl FalseVerdicts {
-    /// With at least this many recent false verdicts, verdicts are verified before they are forwarded.
+    /// With at least this many recent false failure reports, this node verifies each new report before forwarding it.
     const THRESHOLD: u8 = 3;
     const MAX_COUNTED: u8 = 12;
     /// The count decays by one in each interval of this length.

@@ -23,15 +23,18 @@ use crate::protocol::{Cx, Source, Target};
 use crate::relay::Signal;
 use crate::wire::membership::{PingReply, PingRequest};
 
-/// Number of helper replies required before a member is reported as suspect. They may come from the same helper in
-/// different rounds.
+/// Number of replies from helpers (the members asked to ping the target) that are required before a member is reported
+/// as suspect. They may come from the same helper in different rounds.
 const MIN_REPLIES: usize = 2;
-/// Number of rounds with too few replies after which this node abstains. With a slow event loop, it abstains after the
-/// first.
+/// Number of rounds of indirect probes with too few replies after which this node assumes that it may be isolated, and
+/// *abstains* from reporting the target.
+///
+/// With a slow event loop, it abstains after the first round.
 const ROUNDS_BEFORE_ABSTENTION: u8 = 3;
-/// Minimum number of rounds in a cluster that uses relays, to allow time for finding one.
+/// Minimum number of rounds of indirect probes in a cluster that uses relays, to allow time for finding a relay.
 const MIN_ROUNDS_WITH_RELAYS: u8 = 2;
-/// Minimum number of rounds in a cluster that uses relays, while this node still fetches profiles.
+/// Minimum number of rounds of indirect probes in a cluster that uses relays, while this node is still fetching the
+/// member profiles that list those relays.
 const MIN_ROUNDS_WITHOUT_PROFILES: u8 = 6;
 /// The duration of a relay search, in ack timeouts. The search sends its last probes after two timeouts, and their
 /// responses take two more.
@@ -119,8 +122,10 @@ impl<P: Peer> Membership<P> {
         self.responders.since(recently).next().is_some()
     }
 
-    /// Selects the helpers for the next round. Random members cover the most paths, but recently responsive members are
-    /// preferred if earlier helpers did not reply or many members are probably down.
+    /// Selects the *helpers*: the members to ask for an indirect ping in the next round.
+    ///
+    /// Random members cover the most paths, but recently responsive members are preferred if earlier helpers did not
+    /// reply or many members are probably down.
     fn choose_helpers(&self, cx: &mut Cx<'_, P>, index: MemberIndex) -> Sample {
         let mut helpers = Sample::new();
         let Some(check) = self.checks.get(cx.table, index) else { return helpers };
@@ -153,8 +158,10 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
     }
 
-    /// Handles a round that ended without an ack, by suspecting the member, starting another round or abstaining. A
-    /// member that has shown other signs of life is not suspected.
+    /// Handles a round of indirect probes that ended without an ack, by suspecting the member, starting another round,
+    /// or abstaining from a report because this node may be isolated.
+    ///
+    /// A member that has shown other signs of life is not suspected.
     pub(super) fn on_round_timeout(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let is_suspect = cx.table.row(index).status == Status::Suspect;
         if is_suspect && !self.is_slow_but_alive(cx, index) && self.try_declare_down_alone(cx, index) {
@@ -185,7 +192,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Continues a check without reporting the member, because this node may itself be isolated or overloaded.
+    /// Keeps probing the member without reporting it to others, because this node may itself be isolated or overloaded.
     fn abstain(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         if cx.table.row(index).status == Status::Alive {
             cx.stats.abstentions += 1;
@@ -230,7 +237,7 @@ impl<P: Peer> Membership<P> {
         let have_all_helpers_replied = check.helpers.pending == 0 && check.stage == Stage::Indirect;
         let time_until_earliest_end = check.helpers.earliest_end.min(check.deadline).since(cx.now);
         if reply.answered {
-            // A helper's success counts in any stage of the check, so a late reply also ends a suspicion.
+            // A successful indirect ping counts at any stage of the probe, so even a late reply ends a suspicion.
             cx.table.signals.raise(Signal::Reached { row: index, helper });
             self.confirm_alive(cx, index, Evidence::Fresh);
         } else if have_all_helpers_replied {

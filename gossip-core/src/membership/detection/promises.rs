@@ -8,8 +8,8 @@ use crate::identity::Identity;
 use crate::membership::table::row::MemberIndex;
 use crate::time::Instant;
 
-/// Maximum number of pending promises, above which new ones are ignored. Members send promises only to their few
-/// observers, so a node usually has far fewer.
+/// Maximum number of pending promises (announced heartbeats), above which new ones are ignored. Members send promises
+/// only to their few observers, so a node usually has far fewer.
 const MAX_PROMISES: usize = 256;
 
 #[derive(Clone, Copy, Debug)]
@@ -17,15 +17,15 @@ pub(in crate::membership) struct Promise {
     pub(in crate::membership) index: MemberIndex,
     pub(in crate::membership) member: Identity,
     pub(in crate::membership) expected: Instant,
-    /// When the promise counts as broken.
+    /// When the promised ping counts as overdue.
     deadline: Instant,
 }
 
-/// The pending promises. Only the latest from each member is kept.
+/// The heartbeats that members have promised to send to this node. Only the latest promise of each member is kept.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Promises {
     open: Vec<Promise>,
-    /// No promise is broken before this time.
+    /// A lower bound on the deadlines of all promised pings, used to set the timer.
     next_deadline: Option<Instant>,
 }
 
@@ -46,7 +46,7 @@ impl Promises {
         self.next_deadline
     }
 
-    /// Removes and returns a broken promise.
+    /// Removes and returns a promise whose ping is overdue.
     pub(in crate::membership) fn pop_broken(&mut self, now: Instant) -> Option<Promise> {
         self.next_deadline.filter(|next| *next <= now)?;
         if let Some(at) = self.open.iter().position(|open| open.deadline <= now) {

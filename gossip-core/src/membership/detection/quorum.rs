@@ -150,7 +150,8 @@ impl<P: Peer> Membership<P> {
             return false;
         };
 
-        // An observer that still gets no ack repeats its suspicion within this time.
+        // Confirmations expire after `validity`, because an observer that still gets no ack repeats its report within
+        // that time.
         let excess_ack_timeout = timing::excess_ack_timeout(cx, index);
         let validity = cx.config.membership.probe_interval * 5 / 2 + excess_ack_timeout;
         let silent = cx.now.since(*silent_since);
@@ -176,16 +177,17 @@ impl<P: Peer> Membership<P> {
         let confirmers = self.repair.estimated_live(cx.table).saturating_sub(2).min(MAX_CONFIRMERS) as u32;
         let per_confirmer = timing::confirmer_timeout(cx);
         let time_for_helpers = timing::excess_ack_timeout(cx, index) * confirmers.min(2);
-        // A second accuser makes a local fault less likely. The other observers may be isolated, or may not know the
-        // member.
+        // Wait less if another member has also reported the suspect, because a local fault is then less likely. The
+        // remaining observers may be isolated, or may not know the suspect.
         let is_seconded = check.accusations.as_ref().is_some_and(|accusations| accusations.accusers.len() > 1);
         let confirmers = if is_seconded { confirmers.min(MAX_CONFIRMERS_IF_SECONDED) } else { confirmers };
         let mut wait = timing::suspicion_timeout(cx, index) + per_confirmer * confirmers + time_for_helpers;
-        // If another unresponsive member has just recovered, a partition may be healing.
+        // Wait longer if another unresponsive member has just recovered, because a partition may be healing.
         if cx.now.since(self.minority.recovered_at()) < cx.config.membership.suspicion.patience {
             wait += per_confirmer;
         }
-        // Packet loss is not a plausible explanation if this node receives nothing at all.
+        // Send enough pings to rule out packet loss, unless this node receives nothing at all, which loss cannot
+        // explain.
         let may_be_loss = check.pings_sent < timing::conclusive_pings(cx) && !self.is_isolated(cx);
         if check.age(cx.now) < wait || may_be_loss {
             return false;
@@ -206,15 +208,15 @@ impl<P: Peer> Membership<P> {
             check.claim = Some(claimed);
             cx.stats.claims += 1;
             self.expedite_check(cx, index);
-            // Forward the claim immediately, unless many have been false or this node may be partitioned. Receivers
-            // discard it if the member responds to them.
+            // Forward the failure report before verifying it, unless many recent reports were false or this node may be
+            // partitioned. Receivers discard it if the member responds to them.
             if !self.false_verdicts.are_frequent(cx.now) && !self.is_in_minority(cx.table) {
                 self.queue_update(cx, index);
             }
         }
     }
 
-    /// Sends a check's remaining pings sooner, because the member has been reported down.
+    /// Sends the remaining pings of an in-flight probe sooner, because the member has been reported down.
     fn expedite_check(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
         let soon = cx.now + timing::ping_spacing(cx);
         if let Some(check) = self.checks.get_mut(cx.table, index) {
@@ -239,8 +241,10 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Closes the check of a member that has proved to be alive. If the evidence is fresh, sends a veto to the accusers
-    /// and the notified observers, which cancels their suspicions too.
+    /// Ends the probe of a member that has proved to be alive.
+    ///
+    /// If the evidence is fresh, also sends a *veto* to the members that reported the suspect and to the notified
+    /// observers, which cancels their suspicions.
     pub(in crate::membership) fn confirm_alive(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, evidence: Evidence) {
         let Some(mut check) = self.checks.close(cx.table, index) else { return };
         let fresh = evidence == Evidence::Fresh;
@@ -330,8 +334,8 @@ impl<P: Peer> Membership<P> {
                     return;
                 }
                 self.probe(cx, index, None);
-                // The accuser has already tried indirect probes, and on a slow path there is no time to start with
-                // direct pings.
+                // On a slow path there is no time to start with direct pings, so go straight to indirect probes, which
+                // the reporting member has already tried.
                 if ack_timeout(cx, index) > cx.config.membership.probe_timeout / 4 {
                     self.ask_helpers(cx, index);
                 }

@@ -17,7 +17,8 @@ use crate::time::Instant;
 
 /// Maximum number of accusers tracked per suspect.
 const MAX_ACCUSERS: usize = 16;
-/// Number of spare observers added after each round with too few confirmations.
+/// Number of spare observers (the next members in the ranking) that are also asked to confirm a suspicion, after each
+/// round with too few confirmations.
 const SPARES_PER_ROUND: usize = 3;
 
 /// A member that got no ack from the suspect.
@@ -35,11 +36,13 @@ pub(in crate::membership) struct Accuser {
 pub(in crate::membership) struct Accusations {
     /// The members whose probes failed, which can include this node.
     pub(super) accusers: SmallVec<[Accuser; 4]>,
-    /// The members whose confirmations count, in rank order: first the observers, then the spares.
+    /// The members whose confirmations count, in rank order: first the observers, then the spares that stand in for
+    /// unresponsive observers.
     pub(super) ranked: Ranked,
     /// Number of pings sent since this node started suspecting the member.
     pub(in crate::membership) pings: u8,
-    /// Number of times that suspicions were sent while too few observers had confirmed.
+    /// Number of rounds in which too few observers had confirmed the suspicion. Each round after the first adds spare
+    /// observers.
     pub(super) spares: u8,
 }
 
@@ -61,8 +64,8 @@ impl Accusations {
         self.ranked.iter().any(|index| table.row(*index).member.id == by)
     }
 
-    /// Returns the observers to notify now. Spares are added for observers that are themselves suspected, and after
-    /// each round with too few confirmations.
+    /// Returns the observers to notify now. Spares (the next members in the ranking) are added for observers that are
+    /// themselves suspected, and after each round with too few confirmations.
     pub(super) fn observers_to_notify<P: Peer>(&self, config: &SuspicionConfig, table: &Table<P>) -> &[MemberIndex] {
         let doubtful = |index: &&MemberIndex| table.row(**index).status == Status::Suspect;
         let doubtful = self.ranked.iter().take(config.observers).filter(doubtful).count();

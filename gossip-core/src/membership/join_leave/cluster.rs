@@ -27,7 +27,7 @@ pub(in crate::membership) struct Cluster {
     received: Option<(Identity, ClusterSection)>,
     /// The most recently rejected joiner.
     refused: Option<NodeId>,
-    /// Whether the last address observed by a contact differed from the advertised one.
+    /// Whether this node's address, as a contact last observed it, differed from the address that this node advertises.
     seen: bool,
     /// Whether the cluster id was restored from a previous generation.
     resumed: bool,
@@ -120,7 +120,8 @@ impl<P: Peer> Membership<P> {
     pub(in crate::membership) fn admits_joiner(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let received = self.cluster.received.take().filter(|(sender, _)| *sender == from.sender);
         let Some((_, received)) = received else { return true };
-        // Parts of a cluster that restart without the saved cluster id each create a new one.
+        // Accept a joiner from a remembered address even if its cluster id differs, because parts of a cluster that
+        // restart without the saved id each create a new one.
         let remembered = !self.cluster.resumed && self.address_book.is_remembered(from.addr);
         let known = remembered || cx.table.find(from.sender.id).is_some();
         if received.id == self.cluster.id || received.is_contact || known || self.address_book.is_named(from.addr) {

@@ -16,7 +16,7 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(in crate::membership) struct Joining<P> {
     unknown_sender: Option<UnknownSender<P>>,
-    /// The address of the last member that was sent a join request because this node had missed its restart.
+    /// The address of the last member found to have restarted without this node noticing. It was sent a join request.
     pub(in crate::membership) restarted: Option<P>,
     pub(in crate::membership) peer_status: PeerStatus,
 }

@@ -37,7 +37,7 @@ struct ConflictProbe<P> {
     number: u32,
     until: Instant,
     tries: u8,
-    /// Whether the probe was triggered by a join request in which the other node itself stated a different address.
+    /// Whether the probe was triggered by a join request, in which a second node claimed the id from another address.
     stated: bool,
     /// The highest incarnation of this node's id that was received from elsewhere and has not been refuted yet.
     heard: Option<u64>,
@@ -100,8 +100,8 @@ impl<P: Peer> Namesakes<P> {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Handles a record with this node's id that may come from a namesake. Returns true if this node must wait for the
-    /// result of a conflict probe before it refutes the record.
+    /// Handles a record with this node's id that may come from another node using the same id. Returns true if this
+    /// node must wait for the result of a conflict probe before it refutes the record.
     pub(in crate::membership) fn check_id_conflict(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
         let mine = cx.table.row(ME);
         let later = (record.member.generation, record.incarnation) >= (cx.me.generation, mine.incarnation);
@@ -141,12 +141,13 @@ impl<P: Peer> Membership<P> {
         self.ping_namesake(cx, from, index)
     }
 
-    /// Pings a possible namesake back, unless a probe is pending or the conflict has been reported. Returns whether it
-    /// did.
+    /// Pings back a node that may be using a duplicate id, unless a probe is pending or the conflict has been reported.
+    /// Returns whether it did.
     #[cold]
     fn ping_namesake(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex) -> bool {
         let asked = if index == ME { &self.namesakes.own } else { &self.namesakes.other };
-        // An older generation that keeps pinging may not have received the newer record.
+        // Probe an older generation again even if the conflict has been reported, because its continued pings suggest
+        // that it never received the newer record.
         let is_older = from.sender.generation < cx.table.row(index).member.generation;
         let repeats = index != ME && is_older && cx.now >= self.namesakes.repeat_at;
         if asked.is_some() || self.namesakes.was_reported(cx.now, from.sender.id) && !repeats {
@@ -215,7 +216,7 @@ impl<P: Peer> Membership<P> {
         heard
     }
 
-    /// Handles an ack if it belongs to a conflict probe. Returns whether it did.
+    /// Handles an ack if it belongs to a probe for a duplicate id. Returns whether it did.
     pub(in crate::membership) fn on_conflict_probe_ack(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -237,13 +238,13 @@ impl<P: Peer> Membership<P> {
             if !wins {
                 return true;
             }
-            // The ack has verified the loser's address. Send it the winner's record, so that it pings the winner
-            // itself.
+            // The ack has verified the address of the node that loses the id conflict. Send that node the winner's
+            // record, so that it pings the winner itself.
             let to = Target::to(from.addr.clone());
             self.intents.push(cx.stats, to, Intent::Records(SmallVec::from_slice(&[index])));
         } else if !wins {
-            // Any member could respond with this node's id. Only a signed record proves that the other node has the key
-            // pair.
+            // Any member could respond with this node's id, so give up the id only if a signed record proves that the
+            // other node has the key pair.
             if self.signing.is_on() && self.namesakes.rival.as_ref() != Some(&theirs) {
                 return true;
             }
@@ -289,8 +290,8 @@ impl<P: Peer> Membership<P> {
         self.namesakes.own.as_ref().is_some_and(|pending| pending.number == number)
     }
 
-    /// Stops without a leave announcement, which would apply to the winner too. Pings are still answered for a short
-    /// time.
+    /// Stops this node after it has lost an id conflict. It sends no leave announcement, which would also remove the
+    /// winner, and keeps answering pings for a short time.
     fn yield_id(&mut self, cx: &Cx<'_, P>) {
         self.phase = Phase::Yielding { until: cx.now + cx.config.membership.probe_timeout * 2 };
         self.updates.remove(ME);

@@ -33,7 +33,7 @@ impl<P: Peer> Membership<P> {
 }
 
 impl<P: Peer> Table<P> {
-    /// Whether large packets can be sent to this member as frames.
+    /// Whether large packets can be sent to this member over a stream such as TCP.
     pub(crate) fn takes_frames(&self, index: MemberIndex, now: Instant) -> bool {
         self.row(index).frames == Frames::Yes && self.stream(index).is_none_or(|stream| !stream.is_refused(now))
     }
@@ -46,7 +46,7 @@ impl<P: Peer> Table<P> {
         &mut self.state_mut(index).health_mut().stream
     }
 
-    /// Returns the lane to use for a packet to this member that was built for `lane`.
+    /// Returns the lane (datagram or stream) to use for a packet to this member that was built for `lane`.
     pub(crate) fn preferred_lane(&self, index: MemberIndex, now: Instant, lane: Lane) -> Lane {
         let is_doubted = || self.stream(index).is_some_and(|stream| stream.is_doubted(now));
         if lane == Lane::Stream && is_doubted() { Lane::Datagram } else { lane }

@@ -12,7 +12,7 @@ use crate::relay::Advert;
 use crate::time::Instant;
 use crate::wire::membership::{Claim, Record};
 
-/// Number of unanswered join requests after which contacts are also tried over the stream lane.
+/// Number of unanswered join requests after which contacts are also tried over the stream transport, such as TCP.
 const DATAGRAM_JOINS: u8 = 2;
 
 impl<P: Peer> Table<P> {
@@ -43,7 +43,7 @@ impl<P: Peer> Table<P> {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Closes the check of a member that has just responded over another path.
+    /// Ends the probe of a member that has just responded over another path, and treats the member as alive.
     pub(crate) fn reached(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         self.responders.insert(cx.now, index);
         self.confirm_alive(cx, index, Evidence::Fresh);
@@ -93,8 +93,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Refutes a verdict that arrived over a connection by joining over the same connection, because outgoing gossip
-    /// may be blocked.
+    /// If this node learns over a stream connection that it was declared down, refutes that by joining over the same
+    /// connection, because its outgoing gossip may be blocked.
     pub(in crate::membership) fn refute_by_stream(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -117,7 +117,7 @@ impl<P: Peer> Membership<P> {
         }
         let table = &*cx.table;
         let open = table.sample(cx.rng, 1, |index| Advert::split(table.hints(index).1).1.is_none()).first().copied();
-        // The members that this node considers down may be the only ones still running.
+        // Sometimes pick a member that this node considers down, because those may be the only ones still running.
         let down = table.random_down(cx.rng).filter(|_| open.is_none() || cx.rng.below(4) == 0);
         if let Some(index) = down.or(open) {
             self.retry_join(cx, &table.row(index).addr.clone());

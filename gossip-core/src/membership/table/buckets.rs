@@ -9,7 +9,8 @@ use super::row::{MemberIndex, NONE};
 use super::{Table, row_of};
 use crate::peer::Peer;
 
-/// Binary logarithm of the number of buckets in the table. A digest may combine adjacent buckets into one checksum.
+/// Binary logarithm of the number of buckets in the table. An anti-entropy digest may combine adjacent buckets into one
+/// checksum.
 pub(crate) const LOG_BUCKETS: u8 = 8;
 
 /// A bucket's checksum and the head of its list of rows.

@@ -45,9 +45,10 @@ pub(in crate::membership) struct MemberState {
     pub(in crate::membership) coordinate: Option<PackedCoordinate>,
     /// Index in the table's list of live or down members.
     pub(super) list_position: u32,
-    /// Index of the member's open check, or [`checks::NONE`].
+    /// Index of the in-flight probe of this member, or [`checks::NONE`].
     pub(in crate::membership) check: u16,
-    /// The sequence number of the most recently received table page that listed the member.
+    /// The number of the last anti-entropy packet (*page*) that listed the member. It identifies the members that the
+    /// page's sender is missing.
     pub(in crate::membership) page: u16,
     /// The member's relative probability of being selected as a gossip target.
     pub(in crate::membership) weight: u16,
@@ -61,8 +62,8 @@ const _: () = assert!(size_of::<MemberState>() <= 48);
 pub(in crate::membership) struct Health {
     pub(in crate::membership) refutations: Refutations,
     pub(in crate::membership) ack_delay: AckDelay,
-    /// Rate limit for verifying two kinds of claims: verdicts that this member has issued against others, and reports
-    /// that this member has left.
+    /// Rate limit for verifying two kinds of reports: this member's declarations that others are down, and reports that
+    /// this member has left.
     pub(in crate::membership) claims: ReportLimiter,
     /// Rate limit for acting on this member's suspicion reports.
     pub(in crate::membership) suspicions: ReportLimiter,
@@ -107,7 +108,7 @@ impl MemberState {
         }
     }
 
-    /// Stops waiting for the newest version of the profile.
+    /// Stops waiting for the newest version of the profile, because that version exceeds this node's size limits.
     pub(in crate::membership) fn refuse_profile(&mut self) {
         if let Some(profile) = &mut self.profile {
             profile.is_refused = true;

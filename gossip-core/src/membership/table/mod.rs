@@ -301,7 +301,8 @@ impl<P: Peer> Table<P> {
         (row.member == me).then_some(row.short)
     }
 
-    /// Returns the member with a short name. If several share the name, the one at `addr` is preferred.
+    /// Returns the member with this short name (a 4-byte hash of id and generation). If several share the name, the one
+    /// at `addr` is preferred.
     pub(crate) fn find_short(&self, short: u32, addr: &P) -> Option<MemberIndex> {
         let hash = self.hasher.spread(short);
         let named = |at: &u32| row_of(&self.rows, *at).short == short;
@@ -310,7 +311,7 @@ impl<P: Peer> Table<P> {
         found.map(|at| MemberIndex(*at))
     }
 
-    /// Returns the member with a short name, or `None` if several share it.
+    /// Returns the member with this short name (a 4-byte hash of id and generation), or `None` if several share it.
     #[cfg(feature = "broadcast")]
     pub(crate) fn find_only_short(&self, short: u32) -> Option<MemberIndex> {
         let hash = self.hasher.spread(short);
@@ -318,7 +319,8 @@ impl<P: Peer> Table<P> {
         named.next().filter(|_| named.next().is_none()).map(|at| MemberIndex(*at))
     }
 
-    /// Returns the live member with a short name, or `None` if several members share it.
+    /// Returns the live member with this short name (a 4-byte hash of id and generation), or `None` if several members
+    /// share it.
     #[cfg(feature = "broadcast")]
     pub(crate) fn find_live_short(&self, short: u32) -> Option<MemberIndex> {
         self.find_only_short(short).filter(|index| self.row(*index).status.is_live())

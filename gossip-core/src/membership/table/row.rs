@@ -48,26 +48,26 @@ impl Status {
 /// The details of why a member was declared down, as far as this node knows them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// The member that issued the verdict.
+    /// The member that declared the failure.
     pub by: NodeId,
-    /// The first member known to have suspected the failed member. This can be the local node. `None` if only the
-    /// verdict was received.
+    /// The first member known to have suspected the failed member. This can be the local node. `None` if this node
+    /// received only the final declaration.
     pub accused: Option<NodeId>,
     /// If this node made the decision, the observers whose confirmations counted. Otherwise, all members known to have
     /// suspected the failed member.
     pub confirmed: Vec<NodeId>,
-    /// When this node accepted the verdict.
+    /// When this node accepted that the member is down.
     pub at: Instant,
 }
 
-/// Whether a member has advertised a stream lane.
+/// Whether a member has advertised that it accepts *frames*: packets sent over a stream such as TCP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Frames {
     /// No packet has arrived from the member yet.
     Unheard,
-    /// The member does not accept frames.
+    /// The member does not accept packets over a stream.
     No,
-    /// The member accepted frames when it last sent a packet.
+    /// The member's last packet stated that it accepts packets over a stream.
     Yes,
 }
 
@@ -77,7 +77,7 @@ pub(crate) struct Row<P> {
     pub(crate) member: Identity,
     pub(crate) incarnation: u64,
     pub(crate) addr: P,
-    /// Short name of the member: [`crate::wire::ClusterKey::short`].
+    /// The 4-byte hash that identifies the member in packet headers: [`crate::wire::ClusterKey::short`].
     pub(in crate::membership) short: u32,
     pub(in crate::membership) position: u32,
     pub(super) next_in_bucket: u32,
@@ -108,17 +108,17 @@ impl<P: Peer> Row<P> {
         }
     }
 
-    /// Whether packets to this member may carry this node's short name.
+    /// Whether the member knows this node's generation, so that packets to it can identify this node by a 4-byte hash.
     pub(crate) fn knows_me(&self) -> bool {
         self.knows_me
     }
 
-    /// The member's short name.
+    /// The member's short name, a 4-byte hash of its id and generation.
     pub(crate) fn short(&self) -> u32 {
         self.short
     }
 
-    /// Whether the member has advertised that it does not accept frames.
+    /// Whether the member has advertised that it has no stream transport, such as TCP.
     #[cfg(feature = "direct")]
     pub(crate) fn has_no_stream_lane(&self) -> bool {
         self.frames == Frames::No

@@ -111,11 +111,11 @@ impl<P: Peer> Membership<P> {
         let revived = !before.is_live() && status.is_live();
         let moved = row.addr != record.addr || cx.table.state(index).profile_version() != record.profile;
         if same_life && before.is_live() && status.is_live() && !moved {
-            // A higher incarnation with no other change means that the member refuted a verdict which others had
-            // accepted.
+            // A higher incarnation with no other change means that the member refuted a report of its failure that
+            // others had accepted.
             cx.table.state_mut(index).health_mut().refutations.record(cx.now);
         }
-        // A newer record supersedes a claim that is still being verified.
+        // A newer record supersedes a failure report that is still being verified.
         let answered = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
         if before != status || !same_life || answered {
             self.checks.close(cx.table, index);
@@ -146,13 +146,15 @@ impl<P: Peer> Membership<P> {
         self.address_book.set_next_round(cx.now + cx.config.membership.gossip_interval);
     }
 
-    /// Withdraws a tentative verdict because the member has responded. The member does not need to refute the verdict.
+    /// Marks a member as alive again because it has responded after being tentatively declared down. The member does
+    /// not need to refute the failure with a new incarnation.
     pub(in crate::membership) fn withdraw_verdict(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         #[cfg(feature = "identities")]
         if !self.signing.withdraw_verdict(index) {
             return;
         }
-        // If other members could not reach the member either, the member itself may have been at fault.
+        // If other members could not reach the member either, it may have been at fault itself, so count the outage
+        // towards its flapping history.
         let was_confirmed = cx.table.state(index).verdict().is_some_and(|verdict| verdict.confirmed != [cx.me.id]);
         if was_confirmed {
             cx.table.state_mut(index).health_mut().refutations.record(cx.now);
@@ -172,9 +174,10 @@ impl<P: Peer> Membership<P> {
             || self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some())
     }
 
-    /// Starts verifying a claim that a live member failed or left, subject to a rate limit. A verdict counts against
-    /// the limit of the member that issued it, and a report of a departure against the limit of the member that
-    /// supposedly left.
+    /// Starts verifying a claim that a live member failed or left, subject to a rate limit.
+    ///
+    /// A failure report counts against the limit of the member that issued it, and a report of a departure against the
+    /// limit of the member that supposedly left.
     pub(super) fn check_claim(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -390,7 +393,8 @@ impl Tombstone {
         let index = table.find(self.member.id)?;
         let row = table.row(index);
         let same = row.member == self.member && row.incarnation == self.incarnation && !row.status.is_live();
-        // A withdrawn verdict can be followed by another with the same incarnation.
+        // A member can be declared down twice with the same incarnation if the first declaration was withdrawn, so
+        // compare the times too.
         let is_outdated = table.state(index).verdict().is_some_and(|verdict| verdict.at > self.at);
         (same && !is_outdated).then_some(index)
     }

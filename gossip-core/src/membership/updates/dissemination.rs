@@ -14,11 +14,11 @@ use crate::protocol::{Cx, Source, Target};
 use crate::wire::membership::{Claim, Record};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Number of full transmissions of an ordinary update, after which it is announced with notices. Failures, departures
-/// and recoveries get more full transmissions.
+/// Number of full transmissions of an ordinary update, after which it is announced with short notices from which
+/// members can request it. Failures, departures and recoveries get more full transmissions.
 const EAGER_TRANSMISSIONS: u8 = 1;
-/// If more updates than this are queued, as after a partition, recoveries get no extra full transmissions and rely on
-/// notices like ordinary updates.
+/// If more updates than this are queued, as after a partition, a member's recovery is gossiped like an ordinary update,
+/// without extra full transmissions.
 const MAX_EAGER_RECOVERIES: usize = 8;
 
 impl<P: Peer> Membership<P> {
@@ -61,7 +61,8 @@ impl<P: Peer> Membership<P> {
         let live = cx.table.live().len().max(1);
         let full = (live.ilog2() + 3).min(u32::from(MAX_TRANSMISSIONS) - 1) as u8;
         let claimed = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
-        // The correction of a false verdict has to reach all members, too.
+        // The correction of a false failure report must reach all members, so it gets as many transmissions as a
+        // failure.
         let corrects =
             cx.table.state(index).refutations().was_refuted(cx.now) && self.updates.len() <= MAX_EAGER_RECOVERIES;
         let urgent = claimed || corrects || !cx.table.row(index).status.is_live();

@@ -20,11 +20,11 @@ use crate::wire::List;
 use crate::wire::membership::Notice;
 use crate::wire::{Item as _, Writer, tag};
 
-/// Number of notices sent per update. With this many, about one member in a thousand misses the update (Demers et al.,
-/// PODC 1987 §1.4), and receives it through anti-entropy instead.
+/// Number of notices (short announcements) sent per update. With this many, about one member in a thousand misses the
+/// update (Demers et al., PODC 1987 §1.4), and receives it through anti-entropy instead.
 const NOTICES: u8 = 7;
-/// Number of notices for a member that has refuted its failure. All members heard that it was down, so the correction
-/// must reach all of them quickly.
+/// Number of notices (short announcements) for a member that has refuted its failure. All members heard that it was
+/// down, so the correction must reach all of them quickly.
 const RECOVERY_NOTICES: u8 = 10;
 /// Maximum number of outstanding record requests, and of records sent in response to one request.
 const MAX_REQUESTED: usize = 256;
@@ -33,7 +33,7 @@ const MAX_REQUESTED: usize = 256;
 #[derive(Debug)]
 pub(in crate::membership) struct Lazy {
     pub(in crate::membership) queue: UpdateQueue,
-    /// Whether the packet being built should carry notices.
+    /// Whether the packet being built should carry notices (short announcements of updates).
     pub(in crate::membership) due: bool,
     /// The deadline and short name of each outstanding request, sorted by deadline. A record is not requested again
     /// before its deadline.

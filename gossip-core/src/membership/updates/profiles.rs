@@ -25,10 +25,11 @@ const MAX_REQUESTED: usize = 20;
 /// A gossip round sends one request per this many missing profiles, up to [`MAX_REQUESTS`].
 const MISSING_PER_REQUEST: usize = 64;
 const MAX_REQUESTS: usize = 16;
-/// Number of rounds without progress after which profiles are requested from the contact.
+/// Number of gossip rounds without a new profile after which the missing ones are requested from the contact through
+/// which this node joined.
 const SILENT_ROUNDS: u8 = 5;
-/// Number of rounds without progress after which requests slow down, because a requested profile may be available from
-/// only one member, which may be slow or down.
+/// Number of gossip rounds without progress after which profile requests slow down, because a requested profile may be
+/// available from only one member, which may be slow or down.
 const FAST_ROUNDS: u8 = 50;
 
 /// The fixed overhead of a packet with one profile: the packet header, the section's tag and length, the member's id,
@@ -46,7 +47,7 @@ pub(in crate::membership) struct Profiles {
     /// The contact through which this node last joined. A transport that needs hints to dial may be unable to reach any
     /// other member yet.
     pub(in crate::membership) contact: Option<MemberIndex>,
-    /// Number of rounds until the contact is asked, and whether its response is pending.
+    /// Number of gossip rounds until profiles are requested from `contact`, and whether its response is pending.
     rounds_until_contact: Option<u8>,
     awaits_contact: bool,
     /// Number of rounds since a profile last arrived or was found to be stale.

@@ -20,9 +20,13 @@ use crate::wire::{NoSpace, Writer, tag};
 /// Maximum number of ranges of differing buckets sent in response to a digest, and of packets per range.
 const MAX_RUNS: usize = 4;
 const PAGES_PER_RUN: u8 = 2;
-/// A digest is assumed to come from a joiner if this node has more than this many members per bucket of the digest.
+/// The sender of a digest is assumed to be a new joiner if this node has more than this many members per bucket of the
+/// digest.
+///
+/// Digests are sized for the sender's table, so that table must be much smaller.
 const JOINER_MEMBERS_PER_BUCKET: usize = 64;
-/// Maximum number of catch-up requests by a joiner, after which it relies on fingerprint mismatches.
+/// Maximum number of requests with which a joiner fetches the member table. After that, it relies on regular
+/// anti-entropy.
 const CATCH_UP_TRIES: u8 = 24;
 /// Transfers of more than this many records (about two datagrams) may use the stream lane.
 const LARGE: usize = 64;
@@ -30,7 +34,8 @@ const LARGE: usize = 64;
 /// that they know, whose uplinks must still have capacity for acks.
 const MAX_SERVED: u32 = 5;
 const PERIOD: Duration = Duration::from_millis(250);
-/// No more missing records are added to the response to a table page once it has this many.
+/// Limit on the response to a page of a peer's member table. Once the response has this many records, no more of those
+/// that the peer is missing are added.
 const MAX_CORRECTIONS: usize = 128;
 
 /// Number of comparisons without a table change before exponential backoff starts, and the maximum number of doublings.
@@ -156,9 +161,11 @@ impl<P: Peer> Repair<P> {
         self.served.1 <= MAX_SERVED
     }
 
-    /// Returns the number for the next received page, which is used to mark the members that the page lists. Numbers
-    /// wrap around, so a member may still have the same mark from an old page. Its record is then omitted from the
-    /// response to this page, but included in the next response.
+    /// Returns a number for the next received *page* (one packet of a peer's member table). The members that the page
+    /// lists are tagged with this number, so that the response can contain the others.
+    ///
+    /// Numbers wrap around, so a member may still have the same tag from an old page. Its record is then omitted from
+    /// the response to this page, but included in the next response.
     fn number_page(&mut self) -> u16 {
         self.pages = self.pages.wrapping_add(1).max(1);
         self.pages
@@ -187,8 +194,8 @@ impl<P: Peer> Membership<P> {
         let was_catching_up = self.repair.is_catching_up();
         let Some(with) = self.repair.due(cx.now, &cx.config.membership, live) else { return };
         if was_catching_up && !self.repair.is_catching_up() {
-            // Request the former members' records now, because during a rolling restart the other members soon forget
-            // which members have left.
+            // Request the records of the members known from before the restart now, because during a rolling restart
+            // the other members soon forget which members have left.
             self.request_former_records(cx);
         }
         let partner = || self.random_partner(cx).map(|index| cx.table.row(index).addr.clone());
@@ -231,7 +238,7 @@ impl<P: Peer> Membership<P> {
         let start = cx.rng.below(differs.len());
         let mut runs = 0;
         let mut at = 0;
-        // A joiner asks many members, so one page from each is enough.
+        // A joiner asks many members for parts of the table, so one packet from each is enough.
         let joins = cx.table.live().len() > JOINER_MEMBERS_PER_BUCKET << digest.log_buckets;
         let (most, pages) = if joins { (1, 1) } else { (MAX_RUNS, PAGES_PER_RUN) };
         if !self.repair.may_serve(cx.now) {
@@ -293,7 +300,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Merges a page into the table, and responds with the records that the sender is missing or has older versions of.
+    /// Merges a page (one packet of a peer's member table) into the local table, and responds with the records that the
+    /// sender is missing or has older versions of.
     pub(in crate::membership) fn handle_page(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -308,7 +316,8 @@ impl<P: Peer> Membership<P> {
             let applied = self.apply(cx, &record, false);
             let Some(index) = cx.table.find(record.member.id) else { continue };
             if catching_up && unknown {
-                // Only this node was missing the member, so there is nothing to gossip.
+                // This node is still downloading the table after joining. The others already know the member, so do not
+                // gossip it.
                 self.updates.remove(index);
             }
             if applied == Applied::Older && self.may_correct(cx, from, index) {

@@ -111,7 +111,8 @@ impl<P: Peer> Membership<P> {
                 return if signer.takes_passes(sender.id) { Ok(Proof::Shared) } else { Err(PacketError::Denied) };
             }
         }
-        // A member that was removed for lacking a signature may still present one.
+        // Treat a member that was removed for lacking a signature as unauthenticated instead of rejecting it, because
+        // it may still present one.
         let gone = |row: MemberIndex| !cx.table.row(row).status.is_live() && !signer.has(row);
         let was_removed = !signer.takes_unsigned() && row.is_some_and(gone);
         // Any member could impersonate a generation that is not in the table, because there is no pairwise key for it.
@@ -177,8 +178,8 @@ impl<P: Peer> Membership<P> {
         }
         let heard = signed.is_some_and(|index| signer.knows(cx.table, index, record, &signatures));
         let is_self_signed = signatures.verdict.is_none() && !matches!(record.claim, Claim::Down { .. });
-        // If the verdict refers to a record that has already been verified, do not verify the subject's signature
-        // again.
+        // If a failure report refers to a record that has already been verified, do not verify the failed member's own
+        // signature again.
         if (is_self_signed || !heard) && !self.is_signed_by_subject(cx, record, &signatures) {
             return Applied::Known;
         }
@@ -287,7 +288,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Signs a verdict in this node's name before it is applied, unless another member has already signed it.
+    /// Signs the declaration that a member is down with this node's key before it is applied, unless another member has
+    /// already signed it.
     pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) -> PendingClaim {
         let Some(signer) = &mut self.signing.0 else { return claimed };
         let own = signer.sign_verdict(cx, index, claimed.claim);

@@ -102,7 +102,7 @@ struct Offender {
 #[derive(Clone, Copy, Debug)]
 struct Signed {
     record: Signatures,
-    /// The most recent claim with a verified signature, and that signature.
+    /// The most recent validly signed report that the member is down or has left, and its signature.
     claimed: Option<(Claim, Signature)>,
     profile: Option<Signature>,
 }
@@ -131,12 +131,13 @@ impl Signing {
         self.write(packet, || Some(Signatures { subject: self.row(index)?.profile, ..Signatures::default() }))
     }
 
-    /// Whether a claim about this member may be forwarded while it is being verified.
+    /// Whether a report that this member is down or has left may be forwarded while this node is still verifying it.
+    /// For a member that signs its records, the report must be signed too.
     pub(super) fn may_forward_claim(&self, index: MemberIndex) -> bool {
         self.row(index).is_none_or(|row| row.claimed.is_some())
     }
 
-    /// Writes the signatures of a row's record, including that of the claim being verified.
+    /// Writes the signatures of a row's record, including that of the failure report that is being verified.
     pub(super) fn attach_claim(&self, index: MemberIndex, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
         self.write(packet, || {
             self.row(index).map(|row| Signatures { verdict: row.claimed.map(|(_, verdict)| verdict), ..row.record })
@@ -147,7 +148,8 @@ impl Signing {
         self.row(index)?.record.subject.as_ref().map(|subject| &subject.by)
     }
 
-    /// Drops a verdict's signature. Returns false if the allow list prevents the member from becoming live again.
+    /// Drops the signature of the declaration that a member is down. Returns false if the allow list prevents the
+    /// member from becoming live again.
     pub(super) fn withdraw_verdict(&mut self, index: MemberIndex) -> bool {
         let Some(signer) = &mut self.0 else { return true };
         let Some(Some(row)) = signer.rows.get_mut(index.number()) else { return signer.takes_unsigned() };
@@ -269,7 +271,8 @@ impl Signer {
         self.rows.get(index.number()).is_some_and(Option::is_some)
     }
 
-    /// Whether a record matches the row apart from its claim, and has the subject signature that was already verified.
+    /// Whether a record matches the member's row apart from its status, and carries the same signature by that member
+    /// that this node has already verified.
     pub(in crate::membership) fn knows<P: Peer>(
         &self,
         table: &Table<P>,
@@ -293,7 +296,7 @@ impl Signer {
         }
     }
 
-    /// Stores the signature of a claim that is about to be verified with pings.
+    /// Stores the signature of a failure report that is about to be verified with pings.
     pub(super) fn store_claim(&mut self, index: MemberIndex, claimed: Option<(Claim, Signature)>) {
         if let Some(Some(row)) = self.rows.get_mut(index.number()) {
             row.claimed = claimed;
@@ -306,8 +309,8 @@ impl Signer {
         }
     }
 
-    /// Signs a verdict that is about to be applied, unless its author has already signed it. Returns whether this node
-    /// signed it.
+    /// Signs a failure declaration that is about to be applied, unless its author has already signed it. Returns
+    /// whether this node signed it.
     pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, impl Peer>, index: MemberIndex, claim: Claim) -> bool {
         let Some(Some(row)) = self.rows.get_mut(index.number()) else { return false };
         let given = row.claimed.take().filter(|(signed, _)| *signed == claim).map(|(_, verdict)| verdict);

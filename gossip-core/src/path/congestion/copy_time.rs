@@ -40,7 +40,7 @@ impl CopyTime {
 
     /// Returns the estimated transmission time of one copy.
     pub(crate) fn per_copy(&self) -> Duration {
-        // The estimate stays low until there are enough samples.
+        // Put a floor on the divisor, so that the estimate stays low until there are enough samples.
         let position_squares = self.position_squares.max(AVERAGED_SAMPLES);
         Duration::from_micros((2 * self.late / position_squares).max(0).unsigned_abs())
     }

@@ -25,7 +25,7 @@ impl DeliveryRate {
         is_new
     }
 
-    /// Returns the count of this round trip or of the one before, whichever is higher.
+    /// Returns the number of parts transferred in this round trip or in the previous one, whichever is higher.
     pub(crate) fn parts(&self) -> u32 {
         self.current.max(self.previous)
     }

@@ -18,7 +18,7 @@ const MIN_TARGET_DELAY: i32 = 10_000 / 64;
 const MAX_TARGET_DELAY: i32 = 20 * MIN_TARGET_DELAY;
 /// The target delay is at least the round-trip time divided by this value.
 const TARGETS_PER_ROUND_TRIP: u32 = 10;
-/// Window sizes are fixed-point numbers, in which this value represents one part.
+/// Window sizes are fixed-point numbers, in which this value represents one part (a chunk of the payload).
 const SCALE: u32 = 64;
 const INITIAL_WINDOW: u32 = 4 * SCALE;
 const MIN_WINDOW: u32 = SCALE;
@@ -30,7 +30,7 @@ const HEADROOM: u32 = 3;
 const MAX_DOUBLED_WINDOW: u32 = 1024 * SCALE;
 /// Maximum window size, which is enough for 600 Mbit/s at an RTT of 250 ms.
 const MAX_WINDOW: u32 = 16_384 * SCALE;
-/// Maximum number of parts requested in a burst. A window above this size is *large*, and is paced.
+/// Maximum number of parts (payload chunks) requested in a burst. A window above this size is *large*, and is paced.
 const BURST: u32 = 32;
 /// Additional burst allowance that compensates for late timers.
 const PACING_SLACK: Duration = Duration::from_millis(4);
@@ -41,7 +41,7 @@ const BASE_DELAY_PERIOD: Duration = Duration::from_secs(10);
 /// Minimum number of samples in the filter that separates queueing delay from jitter (`CURRENT_FILTER` in RFC 6817
 /// §2.5).
 const FILTER: u8 = 16;
-/// Minimum number of parts over which the loss rate is evaluated.
+/// Minimum number of parts (payload chunks) over which the loss rate is evaluated.
 const LOSS_SAMPLE: u32 = 32;
 
 #[derive(Debug)]
@@ -53,7 +53,7 @@ pub(crate) struct FetchWindow {
     last: i32,
     /// Whether the window is in slow start, doubling every round trip until queueing is detected.
     slow_start: bool,
-    /// When the current run of parts with queueing delay started.
+    /// When the current streak of parts that arrived with queueing delay began.
     queued_since: Option<Instant>,
     /// Number of round trips since the last persistent queue or high loss.
     uncongested_rounds: u8,
@@ -120,11 +120,12 @@ impl FetchWindow {
         self.size > BURST * SCALE
     }
 
-    /// Records the RTT of a part that was requested only once, and returns its delay in excess of the target. `pings`
-    /// is the RTT measured by pings.
+    /// Records the RTT of a part that was requested only once, and returns its delay in excess of the target queueing
+    /// delay. `pings` is the RTT to the same member as measured by pings.
     pub(crate) fn record_rtt(&mut self, took: Duration, pings: Duration) -> Duration {
         let shortest = *self.round_trip.insert(self.round_trip.map_or(took, |shortest| shortest.min(took)));
-        // If the partner was added mid-transfer, all of its samples include queueing behind other partners' parts.
+        // Cap the base RTT at the ping RTT. If this member became a source mid-transfer, all of its samples include
+        // queueing behind the data from other sources.
         let shortest = shortest.min(pings);
         let least_target = Duration::from_micros(MIN_TARGET_DELAY as u64 * STAMP_MICROS as u64);
         took.saturating_sub(shortest + least_target.max(shortest / TARGETS_PER_ROUND_TRIP))
@@ -146,7 +147,7 @@ impl FetchWindow {
         self.paced_until = self.paced_until.max(now) + self.interval();
     }
 
-    /// Updates the window for a received part. `sent` is its timestamp on the partner's clock.
+    /// Updates the window for a received part. `sent` is its timestamp on the sender's clock.
     pub(crate) fn on_part(&mut self, now: Instant, sent: u16, rtt: Duration) {
         self.count(now, false);
         let round_trip = self.round_trip.unwrap_or_default();

@@ -12,8 +12,10 @@ pub(crate) const PACKET: usize = 1200;
 const MIN_LIMIT: usize = 3 * PACKET;
 /// Delays below this are never treated as queueing.
 const MIN_QUEUE_MICROS: u32 = 8000;
-/// Upper bound on the margin that is allowed for jitter when detecting a queue, unless the jitter itself is higher. On
-/// a low-bandwidth link, each packet changes the queue by tens of milliseconds, which looks like jitter.
+/// Caps the margin allowed for jitter when detecting a queue, unless the jitter itself is higher.
+///
+/// The cap is needed on a low-bandwidth link, where each packet changes the queue by tens of milliseconds, which looks
+/// like jitter.
 const CERTAIN_QUEUE_MICROS: u32 = 50_000;
 
 /// Distinguishes queueing delay, which changes little between consecutive packets, from jitter. Times are in

@@ -6,15 +6,17 @@ use crate::time::Instant;
 
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Minority {
-    /// When this node was last in a minority. All verdicts up to that time are tentative.
+    /// When this node last could reach only a minority of the members. All failures declared up to then are tentative.
     pub(super) last_at: Option<Instant>,
     /// When a member last responded after a long outage, which may mean that a partition healed.
     pub(super) recovered_at: Instant,
-    /// A random base for ping numbers. The ping number of a recheck is this base plus the member's row index.
+    /// A random base for ping numbers. A ping that rechecks a member tentatively declared down uses this base plus the
+    /// member's row index.
     pub(super) first_number: Option<u32>,
     pub(super) majority_since: Option<Instant>,
     pub(in crate::membership) written_off: IdSet,
-    /// The members that this node first saw while it had no majority.
+    /// The members that this node first saw while it had no majority. They cannot belong to the other side of a
+    /// partition, so even a minority may stop counting them after they fail.
     pub(in crate::membership) newcomers: IdSet,
 }
 
@@ -28,7 +30,7 @@ impl Minority {
     }
 }
 
-/// The progress of rechecking one tentative verdict.
+/// The progress of a *recheck*: the pings that test whether a member tentatively declared down is still unresponsive.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::membership) struct Recheck {
     pub(super) unanswered_pings: u8,

@@ -13,12 +13,12 @@ use crate::membership::{Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// How long a member must be down before it is written off. For majority counting, this replaces
-/// `membership.forget_after`.
+/// How long a member must be down before it is *written off*, meaning that it no longer counts towards the size of a
+/// majority. For that purpose, this replaces `membership.forget_after`.
 const WRITE_OFF_TIME: Duration = Duration::from_secs(120);
 
 impl<P: Peer> Membership<P> {
-    /// Writes off the members that have been down for long enough. Called once per probe interval.
+    /// Stops counting long-dead members towards the cluster size. Called once per probe interval.
     pub(in crate::membership) fn write_off_members(&mut self, cx: &mut Cx<'_, P>) {
         let since = self.has_majority(cx.table).then(|| self.minority.majority_since.unwrap_or(cx.now));
         self.minority.majority_since = since;

@@ -14,15 +14,16 @@ use crate::membership::table::row::{ME, MemberIndex};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// A roll call starts when this many members have been unresponsive for a long time.
+/// A roll call (a probe of all members) starts when this many members have been unresponsive for a long time.
 const MIN_SILENT: usize = 3;
-/// A roll call also starts when at least 1/N of the members have been declared down, where N is this value.
+/// A roll call (a probe of all members) also starts when at least 1/N of the members have been declared down, where N
+/// is this value.
 const MIN_FAILED_DIVISOR: usize = 4;
-/// Number of steps per probe interval, and number of members probed in each step.
+/// The pace of a roll call: the number of steps per probe interval, and the number of members probed in each step.
 const STEPS_PER_INTERVAL: u32 = 8;
 const PROBES_PER_STEP: u32 = 4;
-/// A roll call ends early after this many acks, because the members that responded cover the table with their own roll
-/// calls.
+/// A roll call (a probe of all members) ends early after this many acks, because the members that responded cover the
+/// rest with their own roll calls.
 const ENOUGH_ANSWERS: u8 = 16;
 /// For `INTERVALS_AFTER_RECOVERY` probe intervals after an unresponsive member recovers, a member counts towards a roll
 /// call only once it has been unresponsive for this many suspicion timeouts.
@@ -30,7 +31,8 @@ const TIMEOUTS_AFTER_RECOVERY: u32 = 3;
 const INTERVALS_AFTER_RECOVERY: u32 = 64;
 
 impl<P: Peer> Membership<P> {
-    /// Starts a roll call if many members have become unresponsive since the last one. Called once per probe interval.
+    /// Starts a roll call (a probe of all members) if many members have become unresponsive since the last one. Called
+    /// once per probe interval.
     pub(in crate::membership) fn consider_roll_call(&mut self, cx: &mut Cx<'_, P>) {
         if self.roll_call.next_step_at.is_some() {
             return;
@@ -60,7 +62,7 @@ impl<P: Peer> Membership<P> {
         config.suspicion.patience * if may_return { TIMEOUTS_AFTER_RECOVERY } else { 1 }
     }
 
-    /// Probes the next members of a roll call, if a step is due.
+    /// Probes the next batch of members if a roll call (a probe of all members) is running and its next step is due.
     pub(in crate::membership) fn continue_roll_call(&mut self, cx: &mut Cx<'_, P>) {
         if self.roll_call.next_step_at.is_none_or(|at| at > cx.now) {
             return;
@@ -69,7 +71,7 @@ impl<P: Peer> Membership<P> {
         self.roll_call.next_step_at = Some(cx.now + step);
 
         let mut probes_left = PROBES_PER_STEP * timing::periods_per_iteration(cx, step, STEPS_PER_INTERVAL);
-        // Reserve half of the check slots for scheduled probes and for verifying claims.
+        // Leave half of the limit on concurrent probes for scheduled probes and for verifying failure reports.
         while probes_left > 0 && self.checks.iter().len() < MAX_CHECKS / 2 {
             let call = &mut self.roll_call;
             if call.rows_left == 0 || call.answers >= ENOUGH_ANSWERS {

@@ -17,7 +17,7 @@ use crate::membership::table::row::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// How late a promised ping may arrive, in addition to the jitter of its path.
+/// How late a heartbeat ping may arrive, in addition to the jitter of its path.
 const PROMISE_GRACE: Duration = Duration::from_millis(20);
 
 /// Returns the interval between the pings of a burst. It is also the minimum timeout, so that scheduling delays are not
@@ -45,8 +45,8 @@ pub(super) fn excess_ack_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) ->
     ack_timeout(cx, index).saturating_sub(cx.config.membership.probe_timeout)
 }
 
-/// Returns the grace period for a promised ping. Promises are relative to the previous ping's arrival, so only jitter
-/// matters.
+/// Returns how late a member's heartbeat ping may arrive. Each ping announces the time until the next one, so only the
+/// path's jitter matters and not its latency.
 pub(super) fn promise_grace<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
     let jitter = cx.table.response_timeout(index).saturating_sub(cx.table.round_trip(index));
     jitter.max(ping_spacing(cx)) + PROMISE_GRACE
@@ -107,16 +107,16 @@ pub(super) fn skips_direct_pings<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) ->
     ack_timeout(cx, index) >= cx.config.membership.probe_timeout && cx.table.loss.is_low()
 }
 
-/// Records the round-trip time of an ack that arrived after the helpers' replies, so that any delay must be the peer's
-/// and not this node's.
+/// Records how slow a member is to respond, from an ack that arrived after the replies to the indirect probes. Those
+/// replies came sooner, so the delay must be the member's and not this node's.
 pub(super) fn measure_peer_delay<P: Peer>(cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) {
     let is_late = rtt > cx.config.membership.probe_timeout.max(cx.table.response_timeout(index));
     cx.table.state_mut(index).health_mut().ack_delay =
         if is_late { AckDelay::new(cx.now, rtt) } else { AckDelay::default() };
 }
 
-/// Updates the peer's delay with the round-trip time of an ack for a check that is still open. Returns true if the peer
-/// is still slow, in which case the sample does not reflect the path.
+/// Updates the peer's delay with the round-trip time of an ack for a probe that is still in flight. Returns true if the
+/// peer is still slow, in which case the sample does not reflect the path.
 pub(super) fn renew_peer_delay<P: Peer>(cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) -> bool {
     cx.table.state_mut(index).existing_health_mut().is_some_and(|health| health.ack_delay.renew(cx.now, rtt))
 }

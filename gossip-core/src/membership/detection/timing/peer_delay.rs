@@ -20,11 +20,12 @@ pub(in crate::membership) struct Refutations {
 }
 
 impl Refutations {
-    /// Number of recent refutations at which a member counts as flapping. The count saturates at this value.
+    /// Number of recent refutations (recoveries from an apparent failure) at which a member counts as flapping. The
+    /// count saturates at this value.
     const FLAPPING_THRESHOLD: u8 = 3;
     /// Maximum number of times that the suspicion timeout doubles.
     const MAX_DOUBLINGS: u8 = 2;
-    /// Refutations closer together than this count as one.
+    /// Refutations (recoveries from an apparent failure) that are closer together than this count as one.
     const MERGE_WINDOW: Duration = Duration::from_secs(4);
     /// The count decays by one in each interval of this length.
     const FORGET_AFTER: Duration = Duration::from_secs(600);

@@ -12,8 +12,10 @@ use crate::relay::Signal;
 use crate::time::Instant;
 
 impl<P: Peer> Membership<P> {
-    /// Starts processing timers that were scheduled for `due`. After a stall, acks may still be in the socket buffer,
-    /// so the due checks send one more ping and defer their decisions for a grace period.
+    /// Starts processing timers that were scheduled for `due`.
+    ///
+    /// After a stall, acks may still be in the socket buffer, so the probes that are due send one more ping and defer
+    /// their decisions for a grace period.
     pub(crate) fn begin_turn(&mut self, cx: &mut Cx<'_, P>, due: Instant) {
         let grace = cx.config.membership.probe_timeout;
         if !cx.table.paths.own_delay.turns.record(cx.now, due, grace) {

@@ -20,13 +20,13 @@ use crate::time::Instant;
 
 /// Maximum number of members saved. It is small because every change rewrites the whole list.
 const MAX_SAVED: usize = 256;
-/// Flag in "missing since" for a member that has been written off. Versions up to 0.1.4 interpret the value as "just
-/// now".
+/// Flag in the "missing since" field for a member that is written off (long dead, and no longer counted towards a
+/// majority). Versions up to 0.1.4 interpret a flagged value as "just now".
 const WRITTEN_OFF: u32 = 1 << 31;
 
 impl<P: Peer> Membership<P> {
     /// Writes all members except this node and those that have left. In a large cluster only the lowest ids are saved,
-    /// which is an unbiased sample. Members that have been written off come last.
+    /// which is an unbiased sample. Members that have been written off as long dead come last.
     pub(crate) fn put_known_members(&self, cx: &Cx<'_, P>, out: &mut Vec<u8>) {
         let rows = cx.table.rows().filter(|row| row.status != Status::Left).map(|row| row.member.id);
         let missing = self.former.iter().filter(|former| former.status == Some(Status::Down));
@@ -58,7 +58,7 @@ impl<P: Peer> Membership<P> {
         self.set_former_members(cx, members);
     }
 
-    /// Replaces the former members with those read from disk.
+    /// Replaces the list of members known from before the restart with the one read from disk.
     fn set_former_members(&mut self, cx: &Cx<'_, P>, mut members: Vec<FormerMember<P>>) {
         members.retain(|former| cx.table.find(former.member.id).is_none());
         sort_by_key(&mut members, |former| former.member.id);

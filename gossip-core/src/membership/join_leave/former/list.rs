@@ -55,7 +55,7 @@ impl<P: Peer> FormerMembers<P> {
         self.members.iter()
     }
 
-    /// Returns the number of former members that have no row in the table.
+    /// Returns the number of members known from before the restart that are not in the member table.
     pub(in crate::membership) fn len_without_rows(&self) -> usize {
         self.down + self.left
     }

@@ -19,7 +19,7 @@ use crate::wire::membership::{Claim, Record};
 use crate::wire::{Item as _, Writer, tag};
 
 impl<P: Peer> Membership<P> {
-    /// Returns the former members once their grace period for reappearing has passed.
+    /// Returns the members known from before the restart, once their grace period for reappearing has passed.
     pub(crate) fn shown_former_members(&self) -> Option<&FormerMembers<P>> {
         self.former.visible_at.is_none().then_some(&self.former)
     }
@@ -30,8 +30,8 @@ impl<P: Peer> Membership<P> {
         self.former.len_without_rows() > 0
     }
 
-    /// Requests the former members' records, reports those members as down, or forgets them, whichever is due. Called
-    /// once per probe interval.
+    /// Handles the members known from before the restart: requests their records, reports them as down, or forgets
+    /// them, whichever is due. Called once per probe interval.
     pub(in crate::membership) fn review_former_members(&mut self, cx: &mut Cx<'_, P>) {
         if self.former.members.is_empty() {
             return;
@@ -66,8 +66,8 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, Target::member(cx.table, peer), Intent::RecordRequest(names));
     }
 
-    /// Responds to a record request with the former members that have left. `is_requested` returns whether the request
-    /// contains a given short name.
+    /// Responds to a record request with the members from before this node's restart that have left. `is_requested`
+    /// returns whether the request contains a given short name.
     pub(in crate::membership) fn send_former_left(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -80,15 +80,17 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Marks a former member as left at the application's request.
+    /// Marks a member known only from before the restart as left at the application's request.
     pub(super) fn force_former_to_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
         self.former.get(id).ok_or(CommandError::UnknownMember)?;
         self.mark_former_as_left(cx, id);
         Ok(())
     }
 
-    /// Accepts a live member's report that a former member has left. The report need not be signed, because all members
-    /// may have discarded the signature of the original leave announcement.
+    /// Accepts a live member's report that a member from before this node's restart has left.
+    ///
+    /// The report need not be signed, because all members may have discarded the signature of the original leave
+    /// announcement.
     pub(in crate::membership) fn handle_former_update(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -110,7 +112,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Writes a record stating that a former member has left.
+    /// Writes a record stating that a member known only from before the restart has left.
     pub(in crate::membership) fn write_former_left(&self, id: NodeId, packet: &mut Writer<'_>) {
         let Some(former) = self.former.get(id) else { return };
         let record =
@@ -119,7 +121,7 @@ impl<P: Peer> Membership<P> {
     }
 }
 
-/// Emits a membership event for a former member.
+/// Emits a membership event for a member known only from before the restart.
 fn report<P: Peer>(cx: &mut Cx<'_, P>, former: &FormerMember<P>, change: MemberChange) {
     let Identity { id, generation } = former.member;
     let event = MemberEvent { id, generation, incarnation: 0, addr: former.addr.clone(), change };

@@ -10,7 +10,7 @@ use crate::time::Instant;
 
 /// Microseconds per byte on the slowest supported uplink (200 kbit/s). This is the initial estimate.
 const MAX_MICROS_PER_BYTE: u64 = 40;
-/// Weight of the initial estimate, in bytes.
+/// Weight of the initial speed estimate in the moving average, as if it had been measured over this many bytes.
 const INITIAL_WEIGHT: u64 = 100;
 /// Averaging window in bytes. Weighting by size keeps many small samples from outweighing a large one.
 const AVERAGING_BYTES: u64 = 64 << 10;
@@ -50,7 +50,7 @@ pub(crate) struct Backlog {
     until: Instant,
     /// When the queue was last empty.
     busy: Instant,
-    /// When the queue is expected to drain, as of the last time that it held at least `MIN_SAMPLE_BYTES`.
+    /// When the most recent significant backlog (at least `MIN_SAMPLE_BYTES`) was expected to drain.
     long_until: Instant,
     /// The RTT variation. It is measured only while the queue is short, because jitter raises the queue limit and a
     /// long queue would otherwise raise its own limit.
@@ -222,7 +222,8 @@ impl Backlog {
             return None;
         }
         if self.probes.len() == MAX_PROBES - 1 && self.probes[0].overtaken.is_none() {
-            // Nothing has been acked, so either the first probe is still queued or all of them were lost.
+            // No probe has been acked, so either the first is still queued or all of them were lost. Assume that it is
+            // queued.
             let first = self.probes[0];
             self.record_queue_delay(
                 now,
@@ -293,7 +294,8 @@ impl Backlog {
         let former_estimate = self.time_for(AVERAGING_BYTES);
         let time = self.time_for(probe.queued).max(least).min(most);
         let ((last, carried), left) = (self.left, probe.sent + time);
-        // If the queue was actually empty, the interval between probes reflects the offered load, not the capacity.
+        // Use the interval between two probes only if the queue never drained. Otherwise the interval reflects the
+        // offered load, not the capacity.
         let was_empty = time.max(self.jitter) <= MIN_QUEUE_TIME;
         if was_empty || !self.is_continued(&probe) {
             self.measure(now, probe.queued, time);

@@ -82,7 +82,8 @@ struct UplinkLimit {
     /// Smoothed uplink capacity in bytes per second. `initial_capacity` is the first measurement.
     capacity: u64,
     initial_capacity: u64,
-    /// The first sample taken after this node slowed to well below that capacity.
+    /// The first sample taken after this node slowed to below a third of `initial_capacity`. If the delay does not fall
+    /// from there, the queue is not in this node's uplink.
     first: Option<QueueSample>,
 }
 
@@ -105,7 +106,7 @@ pub(crate) struct Uplink {
     answered: u16,
     shortest: Option<QueueSample>,
     evaluated_at: Instant,
-    /// The typical minimum delay per evaluation that is due to jitter alone.
+    /// The baseline for an evaluation's minimum delay: the part that is due to jitter, and not to this node's queue.
     usual: Duration,
     /// The jitter: a moving average of how far the mean delay of an evaluation exceeds its minimum delay.
     pub(crate) jitter: Duration,
@@ -294,7 +295,8 @@ impl Uplink {
             self.rate(before.sent, queue.sent, queue.sent.since(before.sent)) < limit.initial_capacity / 3;
         limit.first = limit.first.or(Some(before)).filter(|_| sends_little);
         if limit.first.is_some_and(|first| is_persistent(first, queue)) {
-            // The queue is elsewhere, for example at the peers.
+            // The delay persists although this node has slowed down, so the queue is elsewhere, for example at the
+            // peers. Lift the limit.
             self.usual = queue.delay;
             self.limit = None;
             return;
