@@ -138,8 +138,8 @@ impl<P: Peer> Broadcast<P> {
             origin: origin_short_name,
             age,
             late: elapsed >= settled_after && self.was_member_at(cx.now.saturating_sub(elapsed)),
-            // Only the origin can confirm a loss before this timeout, because other members may also be partitioned
-            // from the origin.
+            // Wait this long unless the origin itself confirms the loss. That other members lack a message proves
+            // nothing, because they may be partitioned from the origin too.
             give_up_after: if cx.config.broadcast.repair { retention.history } else { MISSING_MESSAGE_TIMEOUT },
         };
         let Accepted { inserted, given_up, gap } = self.log.accept(cx.now, &retention, &incoming, message)?;

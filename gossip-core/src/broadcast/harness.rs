@@ -83,7 +83,7 @@ impl Harness {
         self.parts(at).0.links.get(slot).expect("a link").addr as usize
     }
 
-    /// Lets a node update its tree.
+    /// Runs a node's tree update.
     pub(super) fn update(&mut self, at: usize) {
         let (broadcast, mut cx) = self.parts(at);
         broadcast.update_tree(&mut cx);

@@ -107,7 +107,7 @@ use crate::wire::pages::Cursor;
 use crate::wire::streamed::Status;
 use crate::wire::{Item as _, Writer, tag};
 
-/// Maximum number of datagrams in each intent queue.
+/// Maximum number of datagrams in each queue of *intents*, the packets that are waiting to be encoded and sent.
 const MAX_INTENTS: usize = 8192;
 
 /// A packet section that is queued for sending. It is encoded when the driver polls for a packet.
@@ -133,7 +133,7 @@ pub(crate) enum Intent {
     /// Asks whether a member still needs these payloads. `PayloadResponse` lists the ones that it no longer needs.
     PayloadQuery(SmallVec<[ShortId; 1]>),
     PayloadResponse(SmallVec<[ShortId; 1]>),
-    /// The short ids of recent messages.
+    /// Lists the short ids of this node's recent messages, so that the receiver can send any that are not listed.
     Recent,
     /// Starts or continues anti-entropy. Sends one page of this node's digest (its summary of received messages),
     /// and asks the receiver to respond with a `Page` of its own digest from the same cursor.
@@ -149,7 +149,7 @@ pub(crate) enum Intent {
     /// numbers of one origin. `Heads` is the response.
     HeadRequest,
     Heads(exchange::Response),
-    /// The fingerprint of the history.
+    /// The hash of this node's recent messages, which the receiver compares with its own.
     Fingerprint,
     /// Tells a member which of the messages that it sent were duplicates. In rumour mongering, this feedback makes the
     /// member stop spreading those messages.
@@ -189,7 +189,7 @@ struct LastSent {
 #[derive(Debug)]
 pub(crate) struct Broadcast<P> {
     intents: Intents<P, Intent>,
-    /// Requests and responses that set up, check or drop links. They are sent before the other intents.
+    /// Requests and responses that set up, check or drop links. They are sent before all other queued packets.
     link_intents: Intents<P, Intent>,
     log: Log,
     flow: Flow,
@@ -445,8 +445,8 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::answer(token, count.into(), has, w));
             }
             Intent::PayloadQuery(ids) => {
-                // Send both forms of the query, because versions up to 0.1.2 respond to the second form only if it
-                // comes from a neighbour.
+                // Send the query as both `BODY_WANT` and `Status::Question`, because versions up to 0.1.2 respond to
+                // the latter only if it comes from a neighbour.
                 _ = packet.section(tag::BODY_WANT, |w| ids.iter().take(MAX_WANTED).try_for_each(|id| id.write(w)));
                 Status::Question.write(&ids, packet);
             }

@@ -18,8 +18,8 @@ use crate::wire::broadcast::ShortId;
 /// Approximate memory overhead of a buffered message, in bytes.
 const OVERHEAD: usize = 192;
 
-/// Maximum number of earlier missing messages that an ordered message waits for, if its predecessor arrived without
-/// content and so does not reveal its own dependencies.
+/// Maximum number of earlier missing messages that an ordered message waits for when its exact dependencies are
+/// unknown. They are unknown if the preceding ordered message arrived without its content.
 const MAX_IMPLICIT_DEPENDENCIES: usize = 16;
 
 #[derive(Debug)]

@@ -1,4 +1,5 @@
-//! Decides how to obtain a large payload once its manifest arrives: by streaming, by push, from partners, or later.
+//! Decides how to obtain a large payload once the message that describes it (its *manifest*) arrives. A neighbour
+//! streams or pushes the payload, this node requests it from several members, or the download is deferred.
 
 use super::Bulk;
 use super::backlog::Deferred;
@@ -46,7 +47,8 @@ impl<P: Peer> Bulk<P> {
         // The largest accepted payload is half the size of the store. Publishers apply the same limit.
         let max = cx.config.broadcast.bulk_bytes / 2;
         if self.bodies.get(short).is_some_and(|other| other.is_confirmed && other.message.id != message.id) {
-            // Short ids can collide. The stored payload belongs to another message and is confirmed, so evict it.
+            // The stored payload belongs to a different message with the same short id (a hash collision). All
+            // downstream members already have that payload, so evict it.
             self.forget(short);
         }
         let is_free = !self.knows(short);

@@ -40,7 +40,7 @@ impl Backlog {
         self.queue.is_empty()
     }
 
-    /// Whether any deferred payload is recent enough that its origin should still have it.
+    /// Whether any deferred payload is recent enough that its publisher should still have it.
     pub(super) fn has_fresh(&self) -> bool {
         self.queue.first_key_value().is_some_and(|((stale, _), _)| !stale)
     }
@@ -53,7 +53,8 @@ impl Backlog {
         self.queue.first_key_value().map(|(_, deferred)| deferred)
     }
 
-    /// Adds a payload whose short id is unused. Returns false if the backlog is full.
+    /// Queues a deferred download, and returns false if the backlog is full. No other payload may have the same short
+    /// id.
     pub(super) fn push(&mut self, deferred: Deferred, stale: bool, budget: &Budget) -> bool {
         let has_room = self.queue.len() < budget.cap(MAX_DEFERRED);
         if has_room {

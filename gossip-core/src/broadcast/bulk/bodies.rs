@@ -17,7 +17,8 @@ const MAX_OWN: usize = 4096;
 #[derive(Debug, Default)]
 pub(super) struct BodyStore {
     all: BTreeMap<ShortId, Box<Body>>,
-    /// Active transfers: payloads being downloaded from partners, and local payloads still being super-seeded.
+    /// Active transfers: payloads being downloaded from partners, and this node's own payloads whose parts are still
+    /// being offered to one partner each (super-seeding).
     active: Vec<ShortId>,
     /// Payloads published by this node, in order of publication.
     own: BTreeSet<(u64, ShortId)>,
@@ -76,7 +77,8 @@ impl BodyStore {
         self.all.get_mut(&short).map(|body| &mut **body)
     }
 
-    /// Inserts a payload whose short id is unused. A payload that is already complete must be this node's own.
+    /// Inserts a payload. No stored payload may have the same short id, and only a payload that this node published may
+    /// be complete when it is inserted.
     pub(super) fn insert(&mut self, short: ShortId, mut body: Body) {
         if body.is_complete() {
             self.published += 1;
@@ -91,7 +93,7 @@ impl BodyStore {
         self.all.insert(short, Box::new(body));
     }
 
-    /// Switches a payload from streaming to downloading from partners.
+    /// Stops streaming a payload from a neighbour, so that its remaining parts are requested from partners instead.
     pub(super) fn cancel_order(&mut self, now: Instant, short: ShortId) {
         let Some(body) = self.all.get_mut(&short).filter(|body| body.is_ordered) else { return };
         (body.is_ordered, body.is_active, body.touched) = (false, true, now);
@@ -143,7 +145,8 @@ impl BodyStore {
         Some(*body)
     }
 
-    /// Removes complete payloads from `active`, unless they are still being super-seeded.
+    /// Removes complete payloads from `active`, except those whose parts this node is still handing out as the
+    /// publisher (super-seeding).
     pub(super) fn prune_active(&mut self) {
         let all = &mut self.all;
         self.active.retain(|short| {

@@ -15,7 +15,7 @@ use crate::time::Instant;
 use crate::wire::ClusterKey;
 use crate::wire::bulk::Manifest;
 
-/// Minimum number of parts in a super-seeding offer.
+/// Minimum number of parts that the publisher offers to a partner at a time while super-seeding.
 pub(super) const BLOCK: u32 = 32;
 
 #[derive(Debug)]
@@ -41,7 +41,8 @@ pub(super) struct Body {
     /// Number of parts that this node has streamed to neighbours, counting every copy.
     pub(super) streamed: u32,
     pub(super) have: BitSet,
-    /// Parts requested from partners. At the origin, the parts that partners have requested.
+    /// Parts that this node has requested from partners. If this node published the payload, the set instead holds the
+    /// parts that partners have requested from it.
     pub(super) asked: BitSet,
     /// Parts whose requests timed out.
     pub(super) lost: BitSet,
@@ -49,7 +50,7 @@ pub(super) struct Body {
     held: Vec<Option<BitSet>>,
     /// Bit mask of the partners to which parts are forwarded on arrival.
     pub(super) pushed_to: u32,
-    /// When to start requesting parts from members other than the pushing neighbour.
+    /// When to stop waiting for a neighbour to push the parts, and start requesting them from other members.
     pub(super) ask_at: Instant,
     /// Number of parts offered so far while super-seeding, to the local zone and to remote zones. Each part is offered
     /// to one partner, so that the origin uploads it once and the partners exchange it. The counts are separate so that
@@ -59,11 +60,11 @@ pub(super) struct Body {
     pub(super) crosses_zones: bool,
     /// When the manifest arrived.
     pub(super) announced: Instant,
-    /// Whether any member may request any part. At the origin, this is false until super-seeding ends, normally because
-    /// every part has been requested.
+    /// Whether any member may request any part. The publisher first offers each part to a single partner
+    /// (super-seeding), and sets this flag when that phase ends, normally because every part has been requested.
     pub(super) open: bool,
-    /// When the payload was added. While the origin still has parts to offer, each newly requested part resets this
-    /// time.
+    /// When the payload was added. At the publisher, this also starts the timeout for super-seeding, and each newly
+    /// requested part resets it while there are parts left to offer.
     pub(super) since: Instant,
     /// When a member last requested the payload, or when a part of the payload last arrived.
     pub(super) touched: Instant,
@@ -129,7 +130,8 @@ impl Body {
     pub(super) fn own(now: Instant, message: Message, manifest: Manifest, payload: Bytes) -> Self {
         let whole = message.with_payload(payload);
         let have = BitSet::full(manifest.parts());
-        // Pushed payloads are not super-seeded.
+        // A small payload is pushed whole to the neighbours, so there is no phase in which each part is offered to only
+        // one partner.
         let open = is_pushed(&manifest);
         Self { content: Content::Complete(whole), have, offered: [0; 2], open, ..Self::wanted(now, message, manifest) }
     }
@@ -208,7 +210,7 @@ impl Body {
         (!block.is_empty()).then_some(block)
     }
 
-    /// Whether parts have been offered to both the local zone and a remote zone.
+    /// Whether this node has offered parts both to partners in its own zone and to partners in other zones.
     pub(super) fn is_offered_across_zones(&self) -> bool {
         self.offered.iter().all(|offered| *offered > 0)
     }
@@ -232,7 +234,8 @@ impl Body {
         !self.is_complete() && (!self.is_corrupt || self.sole_source.is_some_and(|(sole_source, _)| sole_source == of))
     }
 
-    /// Whether parts should be requested from members other than the pushing neighbour.
+    /// Whether the payload is incomplete and the wait for a neighbour to push it is over, so that its parts should be
+    /// requested from other members.
     pub(super) fn is_asked_for(&self, now: Instant) -> bool {
         !self.is_complete() && now >= self.ask_at
     }
@@ -281,7 +284,7 @@ impl Body {
         for step in 0..count {
             let at = (start + step) % count;
             let mut free = held[at] & !have[at] & !asked[at];
-            // Do not always begin with the lowest bit of a word.
+            // Start at a random bit, so that the lowest-numbered parts in each word are not favoured.
             let turn = (start % 64) as u32;
             free = free.rotate_right(turn);
             while free != 0 && seen < RAREST_SAMPLE {
@@ -302,5 +305,6 @@ impl Body {
     }
 }
 
-/// Number of parts from which the rarest is chosen.
+/// Number of candidate parts that are compared when choosing which one to request. The part that the fewest partners
+/// have wins.
 const RAREST_SAMPLE: usize = 8;

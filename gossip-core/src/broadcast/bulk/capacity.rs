@@ -21,13 +21,14 @@ use crate::wire::broadcast::ShortId;
 pub(super) const IDLE: Duration = Duration::from_secs(10);
 /// Interval at which a receiver reminds origins of the payloads that it still needs.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(2);
-/// Maximum number of concurrent downloads when admitting from the backlog. New payloads may use twice this limit.
+/// A deferred download from partners starts only while fewer than this many are running. For a newly published payload,
+/// the limit is twice as high.
 pub(super) const MAX_FETCHING: usize = 256;
 /// How long a cached payload must go unrequested before it may be evicted, in multiples of [`base_timeout`].
 const CACHED_IDLE_TIMEOUTS: u32 = 4;
 /// Replaces [`CACHED_IDLE_TIMEOUTS`] for a payload that a neighbour has not confirmed yet.
 const UNCONFIRMED_IDLE_TIMEOUTS: u32 = 20;
-/// Retry delay for a publisher that is blocked on confirmations.
+/// Suggested retry delay when publishing is blocked until other members confirm that they have earlier payloads.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 /// Returns the typical response timeout, with a lower bound that allows for a busy machine.
@@ -62,8 +63,8 @@ impl<P: Peer> Bulk<P> {
         if self.bodies.oldest_own().is_some_and(is_soon) { RETRY_AFTER } else { IDLE }
     }
 
-    /// Returns this node's oldest payload if it can be evicted. Even a confirmed payload is retained briefly, for
-    /// members that are changing parents in the tree.
+    /// Returns the oldest payload that this node published, if it can be evicted. A payload is retained briefly even
+    /// after it has been confirmed, because a member that is changing parents in the tree may still need it.
     fn unused_own(&self, cx: &Cx<'_, P>) -> Option<ShortId> {
         let (short, body) = self.bodies.oldest_own()?;
         let is_confirmed = body.is_confirmed && !self.confirmers.is_unconfirmed(body.rank, short);
@@ -216,7 +217,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Whether a download has made no recent progress, and is not just queued behind others at an active partner.
+    /// Whether a download has made no recent progress. A download that is only waiting behind other downloads from an
+    /// active partner does not count as stalled.
     fn is_stalled(&self, cx: &Cx<'_, P>, body: &Body, needs_space: bool) -> bool {
         let idle = IDLE.max(base_timeout(cx) * PARTNER_IDLE_TIMEOUTS);
         let wait = match (body.have.is_empty() && body.is_held_by_nobody(), body.is_evicted_by_origin && needs_space) {

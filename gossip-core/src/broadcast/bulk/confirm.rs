@@ -46,8 +46,8 @@ struct PendingConfirmation {
 
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
-    /// The confirmation state of each payload. An entry is kept after a doubtful result has been sent, so that the
-    /// result can be retransmitted.
+    /// The confirmation state of each payload. If this node reports upstream that some members may lack the payload (a
+    /// *doubtful* result), the entry is kept so that the report can be retransmitted.
     pending: BTreeMap<ShortId, PendingConfirmation>,
     /// Payloads whose confirmation state has changed, so that a confirmation may now be due.
     pub(super) changed: Vec<ShortId>,
@@ -166,7 +166,8 @@ impl<P: Peer> Bulk<P> {
         self.bodies.get(short).map_or_else(|| self.backlog.contains(short), |body| !body.is_complete())
     }
 
-    /// Sends the confirmations that have become due. New manifests must be in the store or the backlog by now.
+    /// Sends the confirmations that have become due. The caller must first add newly announced payloads to the store or
+    /// the backlog, or they would be confirmed before they have been downloaded.
     pub(super) fn confirm(&mut self, now: Instant) {
         while let Some(short) = self.confirmations.changed.pop() {
             let lacks = self.lacks(short);

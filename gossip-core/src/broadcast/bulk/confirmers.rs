@@ -37,9 +37,9 @@ struct Confirmer {
 
 #[derive(Debug, Default)]
 pub(super) struct Confirmers {
-    /// The confirmers, oldest first.
+    /// The members that this node asks directly to confirm its payloads, oldest first.
     all: Vec<Confirmer>,
-    /// The fingerprint of the member table when this node last published a payload.
+    /// The hash of the member table when this node last published a payload, used to detect membership changes.
     fingerprint: Option<u32>,
     settled_at: Instant,
 }
@@ -87,8 +87,8 @@ impl Confirmers {
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Whether the confirmers need to be queried. Their responses only affect eviction, so they are not queried until
-    /// the store is half full.
+    /// Whether to ask members directly which of this node's payloads they have. The responses only affect eviction, so
+    /// no queries are sent until the store is half full.
     pub(super) fn awaits_confirmers(&self, cx: &Cx<'_, P>) -> bool {
         self.bodies.is_half_full(cx.config.broadcast.bulk_bytes)
             && self.confirmers.all.iter().any(|confirmer| !confirmer.awaited.is_empty())

@@ -27,15 +27,17 @@ use crate::wire::{Item as _, Writer, tag};
 const PARTNERS: usize = 10;
 /// Maximum number of download partners in this node's zone, if it has one.
 const LOCAL_PARTNERS: usize = 6;
-/// Number of extra partners allowed for bringing payloads into a zone: origins, the gateway, and neighbours that push.
+/// Number of extra partners allowed for bringing payloads into a zone. These are publishers, neighbours that push
+/// parts, and the zone's gateway (the member that downloads from other zones).
 const SOURCES: usize = 4;
-/// Interval between availability queries to a responsive partner, in typical response timeouts.
+/// Interval at which a responsive partner is asked which parts it has, as a multiple of the typical response timeout.
 const POLL_TIMEOUTS: u32 = 8;
 /// A download is abandoned once this many members have sent corrupt parts.
 const MAX_CORRUPT_SOURCES: usize = 8;
 /// Number of parts to batch into one request, if the window allows.
 const REQUEST_BATCH: usize = 4;
-/// Approximate number of requests needed to fill a large window. Batches grow accordingly.
+/// Approximate number of requests needed to fill a large congestion window. The larger the window, the more parts each
+/// request asks for.
 const REQUESTS_PER_WINDOW: usize = 64;
 const MAX_REQUEST_BATCH: usize = 16;
 
@@ -94,8 +96,10 @@ impl<P: Peer> Bulk<P> {
         self.add_source(cx, row);
     }
 
-    /// Decides which payloads to fetch from other zones. A zone's top-ranked members also add the origin or the gateway
-    /// as a partner, because those two are the first to have the payload.
+    /// Decides which payloads to fetch from other zones.
+    ///
+    /// The first members in the zone's ranking also download directly from the publisher or from the zone's gateway
+    /// (the member that fetches from other zones), because those two are the first to have the payload.
     pub(super) fn choose_sources(&mut self, cx: &mut Cx<'_, P>) {
         let mut last_source = None;
         for at in 0..self.bodies.active_len() {

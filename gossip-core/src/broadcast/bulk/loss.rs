@@ -55,7 +55,8 @@ pub(super) struct PushBackoff {
 
 impl PushBackoff {
     const MAX: u8 = 8;
-    /// The timeout is halved after this many payloads without a spurious request.
+    /// The timeout for pushed parts is halved after this many payloads have arrived without a spurious request, that
+    /// is, a request for a part that was merely late.
     const PAYLOADS: u8 = 16;
 
     pub(super) fn on_spurious_request(&mut self) {
@@ -155,7 +156,7 @@ impl<P: Peer> Bulk<P> {
         if !asked.pushed && (asked.overtaken.is_some() || asked.again) {
             self.downlink.on_loss(cx.now, asked.at, in_flight);
         }
-        // Back off only once for all the parts of a lost request.
+        // One lost request makes all its parts time out, so increase the backoff only once for them.
         if asked.overtaken.is_none() && !asked.pushed && asked.at >= partner.backed_off_at {
             partner.backoff_exponent = (partner.backoff_exponent + 1).min(MAX_DOUBLINGS);
             partner.backed_off_at = cx.now;

@@ -74,9 +74,10 @@ const MAX_INTENTS: usize = 1024;
 const SHORTEST_TICK: Duration = Duration::from_millis(10);
 /// Interval between ticks while no transfer is likely to make progress.
 const SLOW_TICK: Duration = Duration::from_secs(2);
-/// How long a partner may neither send nor request anything before it is replaced, in typical response timeouts.
+/// How long a partner may neither send nor request anything before it is replaced, as a multiple of the typical
+/// response timeout.
 const PARTNER_IDLE_TIMEOUTS: u32 = 32;
-/// How long a download may receive no parts before it counts as stalled, in typical response timeouts.
+/// How long a download may receive no parts before it counts as stalled, as a multiple of the typical response timeout.
 const DOWNLOAD_STALL_TIMEOUTS: u32 = 16;
 /// Maximum number of received parts waiting to be announced to partners.
 const MAX_ANNOUNCEMENTS: usize = 8192;
@@ -92,7 +93,8 @@ pub(crate) enum Intent {
     Part(PartnerSlot),
     /// Reminds the origin that this node still needs a payload.
     Reminder(ShortId),
-    /// Confirmations for a neighbour. On the stream lane, the packet also carries orders and payload data.
+    /// Tells a neighbour which payloads have been received. If sent over the stream transport, the packet also carries
+    /// requests for ranges of parts, and payload data.
     Neighbour(LinkSlot),
     /// Asks a member directly whether it has this node's payloads.
     Confirmer(MemberIndex),
@@ -117,12 +119,13 @@ pub(super) struct Bulk<P> {
     is_store_full: bool,
     /// When the last new part arrived.
     received_at: Instant,
-    /// When a download for the key-value store last started or made progress. Pushed payloads do not count.
+    /// When a download of key-value writes last started or made progress. Small payloads that neighbours push without a
+    /// request do not count.
     writes_at: Option<Instant>,
     pub(super) skipped: Skipped,
     zone: Zone<MemberIndex>,
-    /// Whether topic filtering is active. If so, zone gateways are not used, because a gateway may not subscribe to the
-    /// payload's topic.
+    /// Whether topic filtering is active. If so, members do not rely on one gateway member to fetch a payload for their
+    /// whole zone, because the gateway may not subscribe to the payload's topic.
     is_filtered: bool,
     neighbours: Neighbours<P>,
     confirmations: Confirmations,
@@ -233,8 +236,8 @@ impl<P: Peer> Bulk<P> {
         self.bodies.get(short).is_some() || self.backlog.contains(short)
     }
 
-    /// Stores a payload published by this node, and offers it to partners. The payload's short id must be unused. Call
-    /// [`Self::reserve_own`] first.
+    /// Stores a payload published by this node, and offers it to partners. No other payload may have the same short id.
+    /// Call [`Self::reserve_own`] first.
     pub(super) fn publish(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -271,7 +274,8 @@ impl<P: Peer> Bulk<P> {
         self.update_loss_deadline(cx);
     }
 
-    /// Recomputes this node's rank in its zone if the membership has changed.
+    /// Recomputes this node's rank in its zone if the membership has changed. The rank determines which members
+    /// download from other zones.
     fn review_zone(&mut self, cx: &Cx<'_, P>, is_filtered: bool) {
         self.is_filtered = is_filtered;
         let revision = cx.table.revision();

@@ -17,7 +17,8 @@ use crate::wire::Writer;
 use crate::wire::broadcast::ShortId;
 use crate::wire::streamed::Status;
 
-/// The kinds of status entries, in the order in which they are written.
+/// The kinds of status entries (confirmations of payloads, and queries for them), in the order in which they are
+/// written to a packet.
 const STATUS_KINDS: [Status; 3] = [Status::Confirmed, Status::Doubtful, Status::Question];
 /// Maximum number of status entries of each kind queued for a neighbour.
 const MAX_STATUSES: usize = 8192;
@@ -28,13 +29,14 @@ const STATUS_DELAY: Duration = Duration::from_millis(10);
 pub(super) struct Neighbour<P> {
     pub(super) row: MemberIndex,
     addr: P,
-    /// The stream requests sent to the neighbour. `supply` holds those received from it.
+    /// The ranges of parts that this node has asked the neighbour to stream. `supply` holds the ranges that the
+    /// neighbour has asked for.
     pub(super) orders: Orders,
     pub(super) supply: Supply,
-    /// The last time that this link was part of the tree when a manifest was handled.
+    /// When this link was last seen to be part of the tree. This is updated only when a large payload is announced.
     pub(super) was_branch: Option<Instant>,
     statuses: [Vec<ShortId>; STATUS_KINDS.len()],
-    /// For each lane, whether a packet to this neighbour is already queued.
+    /// For each transport (datagram and stream), whether a packet to this neighbour is already queued.
     queued: [bool; 2],
 }
 
@@ -45,7 +47,7 @@ pub(super) struct Neighbours<P> {
     max_statuses: usize,
     /// When to send the batched status entries.
     pub(super) flush_at: Option<Instant>,
-    /// When to check for overdue orders and confirmations.
+    /// When to check for overdue stream requests and confirmations.
     pub(super) review_at: Option<Instant>,
 }
 

@@ -27,7 +27,8 @@ const MAX_RECENT: usize = 32;
 pub(super) const MAX_SERVED: usize = 256;
 /// Maximum number of full availability reports queued for a partner.
 pub(super) const MAX_REPORTS: usize = 64;
-/// Number of recently offered blocks kept for each partner, so that a lost offer can be repeated.
+/// Number of recent offers (ranges of parts) that are remembered for each partner, so that a lost offer can be
+/// repeated.
 pub(super) const MAX_BLOCKS: usize = 4;
 
 /// An outstanding part: either requested from a partner, or expected to be pushed after its manifest.
@@ -62,8 +63,8 @@ pub(super) struct Partner<P> {
     pub(super) window: FetchWindow,
     /// The RTT from requesting a part to receiving it.
     pub(super) rtt: RoundTrip,
-    /// The backoff exponent of the part timeout. `backed_off_at` is when the exponent last increased, and
-    /// `last_part_at` is when it was last reset.
+    /// The backoff exponent of the timeout for requested parts. `backed_off_at` is when the exponent last increased,
+    /// and `last_part_at` is when it was last reset.
     pub(super) backoff_exponent: u8,
     pub(super) backed_off_at: Instant,
     pub(super) last_part_at: Instant,
@@ -85,14 +86,16 @@ pub(super) struct Partner<P> {
     /// Outstanding requests, oldest first. `to_get` holds the requests that have not been sent yet.
     pub(super) asked: VecDeque<PartRequest>,
     pub(super) to_get: Vec<(ShortId, u32)>,
-    /// Number of parts in `asked` that belong to pushed payloads.
+    /// Number of parts in `asked` that the partner is expected to push without a request.
     pub(super) expected: usize,
     pub(super) to_want: bool,
     /// Index of the first active transfer for which the partner may have useful parts.
     pub(super) cursor: usize,
-    /// Pending full availability reports, each with the part at which to resume.
+    /// Payloads for which the partner must be sent a full list of the available parts, each with the part number at
+    /// which that list resumes.
     pub(super) pending_reports: VecDeque<(ShortId, u32)>,
-    /// Super-seeding offers to this partner. The last `unsent_offers` of them have not been sent yet.
+    /// Ranges of parts that this node, as the publisher, has offered to this partner (super-seeding). The last
+    /// `unsent_offers` of them have not been sent yet.
     pub(super) blocks: VecDeque<(ShortId, core::ops::Range<u32>)>,
     pub(super) unsent_offers: usize,
     /// Number of offered parts that the partner has not requested.
@@ -199,7 +202,7 @@ impl<P: Peer> Partner<P> {
         self.offered = self.offered.min(self.blocks.iter().map(|(_, block)| block.end - block.start).sum());
     }
 
-    /// Queues a full availability report for a payload.
+    /// Queues a report that tells the partner all the parts of a payload that this node has.
     pub(super) fn queue_report(&mut self, short: ShortId) {
         self.pending_reports.retain(|(body, _)| *body != short);
         if self.pending_reports.len() < MAX_REPORTS {

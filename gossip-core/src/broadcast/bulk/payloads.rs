@@ -38,7 +38,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles a section with which a member confirms, orders or streams payloads.
+    /// Handles a packet section that confirms payloads, requests that they be streamed, or carries streamed parts.
     pub(crate) fn handle_streamed(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
         let row = from.row.filter(|row| from.is_known() && cx.table.is_live_at(*row, from.addr));
         let Some(row) = row else {
@@ -95,8 +95,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Returns the next intent for large payloads. These have the lowest priority, so the node polls them after all
-    /// other protocols.
+    /// Returns the next queued packet for the transfer of large payloads. These packets have the lowest priority, so
+    /// the node polls for them after all other protocols.
     pub(crate) fn poll_bulk_intent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
         self.bulk.poll_intent(lane).map(|(to, intent)| (to, Intent::Bulk(intent)))
     }
@@ -157,7 +157,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Stops skipping payloads, and starts downloading those that were skipped.
+    /// Starts downloading the older payloads that this node skipped when it joined, and stops skipping any more.
     #[cold]
     pub(in crate::broadcast) fn fetch_skipped(&mut self, cx: &mut Cx<'_, P>) {
         if self.bulk.skipped.before.take().is_some() {
@@ -167,7 +167,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Returns the skipped messages in the history whose downloads have neither completed nor been abandoned.
+    /// Returns the messages whose payloads this node skipped when it joined. Messages that have left the history, or
+    /// whose download has since completed or been abandoned, are excluded.
     pub(in crate::broadcast) fn skipped(&self) -> impl Iterator<Item = MessageId> {
         let history = &self.log.history;
         let is_waiting = self.bulk.skipped.before.is_some();
@@ -177,7 +178,8 @@ impl<P: Peer> Broadcast<P> {
         open.filter_map(|index| Some(history.get(index)?.id))
     }
 
-    /// When a download for the key-value store last started or made progress. Pushed payloads do not count.
+    /// When a download of key-value writes last started or made progress. Small payloads that neighbours push without a
+    /// request do not count.
     #[cfg(feature = "kv")]
     pub(crate) fn last_bulk_writes(&self) -> Option<crate::time::Instant> {
         self.bulk.writes_at
@@ -192,7 +194,8 @@ impl<P: Peer> Broadcast<P> {
     fn upstream(&mut self, id: MessageId) -> Option<(LinkSlot, MemberIndex, Path)> {
         let have = self.flights.get_mut(self.log.history.find(id)?)?.holders;
         let links = have.iter().filter_map(|slot| Some((slot, self.links.get(slot)?)));
-        // The origin is always listed as a holder, even if it was not the last hop, so prefer any other neighbour.
+        // The publisher is always recorded as having the message, even if it was not the last hop, so prefer any other
+        // neighbour that has it.
         let (slot, link) = links.min_by_key(|(_, link)| link.member.id == id.origin)?;
         Some((slot, link.row, Path::of(&link.path)))
     }

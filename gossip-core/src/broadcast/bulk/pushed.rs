@@ -23,7 +23,8 @@ use crate::wire::bulk::{Manifest, Part};
 /// TCP's initial window (RFC 6928 §2).
 const MAX_PARTS: u32 = 10;
 const MAX_BYTES: u32 = 14_600;
-/// Maximum number of parts buffered ahead of their manifests. `MAX_EARLY_BYTES` limits their total size.
+/// Maximum number of parts that are buffered because they arrived before their manifest. `MAX_EARLY_BYTES` limits their
+/// total size.
 const MAX_EARLY: usize = 64;
 const MAX_EARLY_BYTES: usize = 128 << 10;
 
@@ -141,7 +142,7 @@ impl<P: Peer> Bulk<P> {
         cx.stats.bulk_unasked += (before - self.early.len()) as u64;
     }
 
-    /// Processes the parts that were buffered ahead of this manifest.
+    /// Processes the parts of a payload that were buffered because they arrived before its manifest.
     pub(super) fn take_early(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
         let (matching, others) = core::mem::take(&mut self.early).into_iter().partition(|early| early.body == short);
         self.early = others;

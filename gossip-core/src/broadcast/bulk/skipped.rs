@@ -14,7 +14,8 @@ use crate::time::Instant;
 
 /// Safety margin for `Skipped::before`, because message ages are approximate.
 const AGE_TOLERANCE: Duration = Duration::from_secs(1);
-/// Minimum number of other members required for skipping, so that a copy remains when one of them departs.
+/// A node skips older payloads only if it knows at least this many other members, so that a copy remains when one of
+/// them departs.
 const MIN_HOLDERS: usize = 2;
 
 #[derive(Debug, Default)]

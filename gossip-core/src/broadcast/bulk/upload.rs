@@ -26,7 +26,8 @@ pub(in crate::broadcast) const MAX_WANTED: usize = 16;
 /// Maximum number of parts queued for even the fastest partner. `MAX_BLOCK` limits the parts in one offer.
 const MAX_QUEUED: usize = 2048;
 const MAX_BLOCK: u32 = 8192;
-/// Super-seeding ends if no new part is requested for this many typical response timeouts.
+/// The publisher stops offering each part to a single partner (super-seeding) if no new part is requested for this
+/// long, as a multiple of the typical response timeout.
 const STALL_TIMEOUTS: u32 = 16;
 /// Maximum number of parts reported at a time.
 const MAX_ANNOUNCED_PARTS: usize = 64;
@@ -229,7 +230,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Writes full availability reports.
+    /// Writes the pending reports that tell a partner all the parts of a payload that this node has.
     fn write_reports(&mut self, slot: PartnerSlot, packet: &mut Writer<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
         while let Some((short, first)) = partner.pending_reports.front().copied() {
@@ -294,7 +295,7 @@ fn block_len(upload_rate: u32) -> u32 {
     upload_rate.clamp(BLOCK, MAX_BLOCK)
 }
 
-/// Returns a range as one run, or no run if it is empty.
+/// Converts a range of parts to its wire form: a single `Run`, or none if the range is empty.
 fn one_run(range: &Range<u32>) -> impl Iterator<Item = Run> + use<> {
     let run = Run { gap: range.start, more: range.end.saturating_sub(range.start + 1) };
     (!range.is_empty()).then_some(run).into_iter()

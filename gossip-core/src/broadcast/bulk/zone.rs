@@ -9,8 +9,8 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-/// Duration of each stage while no parts are arriving, as a multiple of the origin's response timeout. `SLOW_TIMEOUTS`
-/// applies while parts are arriving.
+/// Each time this long passes without a part arriving, the number of zone members that download from other zones
+/// doubles. The value is a multiple of the publisher's response timeout. `SLOW_TIMEOUTS` applies while parts arrive.
 const SILENT_TIMEOUTS: u32 = 6;
 const SLOW_TIMEOUTS: u32 = 24;
 
@@ -21,9 +21,10 @@ pub(super) struct Zone<M> {
     pub(super) revision: Option<u64>,
     /// The other live members of the zone.
     pub(super) members: Vec<M>,
-    /// The gateway, or `None` if this node is the gateway.
+    /// The member that downloads from other zones on behalf of this zone, or `None` if that member is this node.
     pub(super) gateway: Option<M>,
-    /// Number of members that rank before this node.
+    /// Number of zone members that rank before this node. The lower the rank, the sooner a member downloads from other
+    /// zones.
     pub(super) rank: usize,
 }
 
@@ -53,7 +54,8 @@ impl<M: Copy> Zone<M> {
 
     /// Whether this node should now download a payload from remote zones.
     pub(super) fn has_turn(&self, transfer: &Transfer) -> bool {
-        // An origin in the local zone acts as the gateway.
+        // If the publisher is in this zone, it takes the first rank, because no member needs to fetch its payload from
+        // another zone.
         let rank = self.rank + usize::from(transfer.is_origin_local);
         let stage = usize::BITS - rank.leading_zeros();
         let unit = transfer.wait * stage;

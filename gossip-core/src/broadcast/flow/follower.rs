@@ -66,13 +66,15 @@ pub(super) struct Follower {
     pub(super) generation: u64,
     /// The member no longer needs any message up to this sequence number.
     pub(super) received: u64,
-    /// The member's readers have consumed all messages up to this sequence number.
+    /// The member's subscribers have consumed all messages up to this sequence number.
     pub(super) read: u64,
-    /// Whether the member's readers are several windows behind, because many members are publishing.
+    /// Whether the member's subscribers are behind by several flow control windows, because many members are
+    /// publishing.
     pub(super) is_overloaded: bool,
-    /// Total messages missed by the member's readers as of its last report, or `None` before the first report.
+    /// Total messages missed by the member's subscribers as of its last report, or `None` before the first report.
     pub(super) dropped: Option<u64>,
-    /// Incremented for each repair, so that stale reports cannot request the same messages again.
+    /// The token that the member's next progress report must echo. It is incremented for each retransmission of missing
+    /// messages, so that stale reports cannot request the same messages again.
     pub(super) token: u64,
     /// Whether the member has requested missing messages since it last caught up with a mark (flow control checkpoint).
     pub(super) is_in_repair: bool,
@@ -108,8 +110,8 @@ impl Follower {
         self.readmit_at.is_none()
     }
 
-    /// Whether the member needs to be queried. If the publisher has stopped waiting for the member, it is queried only
-    /// once per mark.
+    /// Whether to ask the member for its progress. If the publisher has stopped waiting for the member, it asks only
+    /// once per flow control checkpoint (*mark*).
     pub(super) fn needs_query(&self, window: &Window) -> bool {
         if self.is_awaited() {
             self.read < window.mark || self.is_overloaded && !window.is_empty()
@@ -143,8 +145,8 @@ impl Follower {
             return;
         }
         let received = report.received.clamp(window.released, window.last());
-        // A member that has received every message is not stalled: it is only waiting for its local readers, and
-        // enforces its own timeout on them.
+        // A member that has received every message is not stalled. It is only waiting for its local subscribers, and
+        // applies its own timeout to them.
         if received > self.received || received >= window.mark {
             self.reset_stall_timer();
         } else if let Some(stall) = &mut self.stall {

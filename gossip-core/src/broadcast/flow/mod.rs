@@ -32,16 +32,18 @@ use crate::time::earliest;
 use crate::wire::flow::{Question, Report};
 use crate::wire::tag;
 
-/// Percentage of the window from one mark to the next.
+/// The publisher sets a checkpoint (*mark*), which all members must confirm, each time it has sent this percentage of
+/// the window.
 const MARK_PERCENT: u64 = 25;
 /// A member counts as lagging once its unread messages fill this percentage of the window.
 const LAG_PERCENT: u64 = 80;
-/// For ordered messages, the first mark is set after `broadcast.ordered_bytes / ORDERED_DIVISOR` bytes. Receivers must
-/// learn that they can fetch these messages again before their reorder buffers fill up.
+/// For ordered messages, the publisher first polls the other members after `broadcast.ordered_bytes / ORDERED_DIVISOR`
+/// bytes. The poll tells receivers that they can fetch these messages again, which they must learn before their reorder
+/// buffers fill up.
 const ORDERED_DIVISOR: u64 = 16;
-/// Maximum number of queries sent in one pass over the followers.
+/// Maximum number of progress queries sent in one pass over the other members.
 const MAX_QUERIES: usize = 16;
-/// Minimum interval between queries to a follower. It grows with the number of followers.
+/// Minimum interval between progress queries to one member. The actual interval grows with the number of members.
 const MIN_ASK_INTERVAL: Duration = Duration::from_millis(20);
 const ASK_INTERVAL_PER_FOLLOWER: Duration = Duration::from_millis(1);
 /// The bandwidth budgeted for each progress query, in bytes. If `max_bytes_per_second` is set, repeated queries are
@@ -117,8 +119,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Advances the window to the slowest follower that the publisher is still waiting for, and sends the queries that
-    /// are due.
+    /// Advances the window to the position of the slowest member that the publisher is still waiting for, and sends the
+    /// progress queries that are due.
     fn review_followers(&mut self, cx: &mut Cx<'_, P>) {
         let Flow { window, followers, .. } = &mut self.flow;
         followers.retain(|id, follower| {

@@ -20,7 +20,8 @@ use crate::wire::broadcast::{Receipt, ShortId};
 use crate::wire::flow::{Question, Report};
 use crate::wire::{Item as _, Writer, tag};
 
-/// Maximum number of concurrent repairs. Repaired members forward the messages to their neighbours.
+/// Maximum number of members to which missing messages are resent concurrently. Those members forward the messages to
+/// their neighbours.
 const MAX_REPAIRS: usize = 4;
 /// Maximum number of datagrams sent in response to one report.
 const MAX_PACKETS: usize = 48;
@@ -53,7 +54,8 @@ impl<P: Peer> Broadcast<P> {
         self.flow.review_soon(cx.now);
     }
 
-    /// Replaces a member's previous repair with the one that its report requests, if any.
+    /// Starts resending the messages that a member's progress report requests, if any. This replaces any earlier
+    /// retransmission to that member.
     fn begin_repair(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, report: &Report<'_>) {
         let member = from.sender.id;
         let Flow { followers, repairs, .. } = &mut self.flow;
@@ -78,7 +80,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Writes the next messages of a follower's repair, or the progress query if none are left.
+    /// Writes the next missing messages that a member requested, or a new progress query once all have been sent.
     pub(in crate::broadcast) fn write_to_follower(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -16,11 +16,11 @@ use crate::unread::Arrears;
 /// How full the window may get, in percent, before urgent and internal messages are rejected. The value exceeds 100 so
 /// that a flood of ordinary messages does not block them.
 const RESERVE_PERCENT: u64 = 125;
-/// Percentage of the window that may be used while a reader is several windows behind.
+/// Percentage of the window that the publisher may use while some member's subscribers are several windows behind.
 const OVERLOADED_PERCENT: u64 = 6;
 /// Retry delay for a publisher whose window is full.
 const RETRY_AFTER: Duration = Duration::from_millis(10);
-/// Minimum interval between passes over all followers.
+/// Minimum interval between checks of all members' progress.
 pub(super) const REVIEW_INTERVAL: Duration = Duration::from_millis(2);
 
 #[derive(Debug, Default)]
@@ -29,12 +29,13 @@ pub(crate) struct Flow {
     pub(super) generation: u64,
     pub(super) window: Window,
     pub(super) followers: BTreeMap<NodeId, Follower>,
-    /// Whether the readers of any follower that this node is still waiting for are several windows behind.
+    /// Whether the subscribers on some member are several windows behind. Members that this node has stopped waiting
+    /// for do not count.
     pub(super) is_overloaded: bool,
     pub(in crate::broadcast) review_at: Option<Instant>,
     pub(super) repairs: Vec<Repair>,
     pub(in crate::broadcast) readers: Readers,
-    /// Whether the current packet contained a flow control section.
+    /// Whether a flow control section has been seen in the packet being processed. Only the first one is handled.
     pub(super) is_in_packet: bool,
 }
 
@@ -77,7 +78,7 @@ pub(crate) struct Readers {
     /// Number of unread messages in the node's event queue, and in the queues of its driver.
     pub(super) unread_in_node: usize,
     pub(super) unread_in_driver: usize,
-    /// Total number of messages that readers have missed.
+    /// Total number of messages that local subscribers have missed.
     pub(super) dropped: u64,
     pub(crate) missed: Missed,
 }

@@ -40,7 +40,7 @@ impl Amount {
 #[derive(Debug)]
 struct Sent {
     at: Instant,
-    /// The total size of all earlier messages.
+    /// The total size in bytes of all messages that were published before this one.
     offset: u64,
 }
 

@@ -22,7 +22,8 @@ use crate::protocol::{Cx, Target};
 use crate::time::Instant;
 use crate::wire::{Item as _, Writer, tag};
 
-/// Maximum number of former generations tracked per origin. The total is limited to `broadcast.max_origins`.
+/// Maximum number of earlier generations (runs before a restart) tracked per publisher. The total is limited to
+/// `broadcast.max_origins`.
 const MAX_FORMER_PER_ORIGIN: usize = 8;
 
 impl Log {
@@ -77,8 +78,8 @@ impl Log {
         })
     }
 
-    /// Closes former generations that have no messages in the history and have been idle for `retention_time`. Any
-    /// messages still missing from them are declared lost.
+    /// Drops the records of publishers' earlier generations that have no messages in the history and have been idle for
+    /// `retention_time`. Any messages still missing from those generations are declared lost.
     fn close_old_generations(&mut self, now: Instant, retention_time: Duration) {
         let is_old = |record: &Origin| record.held == 0 && now >= record.heard + retention_time;
         for (id, latest) in self.origins.iter_mut() {
@@ -91,8 +92,8 @@ impl Log {
         }
     }
 
-    /// Returns the former generations to announce. Those that sent only key-value updates are skipped, because the
-    /// store has its own repair.
+    /// Returns the publishers' earlier generations (runs before a restart) whose messages should be announced. Those
+    /// that sent only key-value updates are skipped, because the store has its own repair.
     fn former_to_announce(&self) -> impl Iterator<Item = (NodeId, &Origin)> {
         let records = self.origins.iter().flat_map(|(id, latest)| latest.former.iter().map(|record| (*id, record)));
         records.filter(|(_, record)| record.has_application_messages && record.has_messages_to_announce())
@@ -102,7 +103,8 @@ impl Log {
         self.former.count > 0 && self.former_to_announce().next().is_some()
     }
 
-    /// Writes a digest of the former generations. If they do not all fit, the next digest continues with the rest.
+    /// Writes a digest of the messages that publishers sent before they restarted. If the entries do not all fit, the
+    /// next digest continues with the rest.
     pub(crate) fn write_former_digest(&mut self, packet: &mut Writer<'_>) {
         let offset = self.former.digest_offset;
         let mut records = self.former_to_announce().skip(offset);
@@ -120,8 +122,8 @@ impl Log {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Periodically closes old generations and announces the rest to a random member. This needs no timer, because
-    /// membership probes wake the node often enough.
+    /// Periodically drops the expired records of publishers' earlier generations, and announces the rest to a random
+    /// member. This needs no timer, because membership probes wake the node often enough.
     pub(super) fn check_former_generations(&mut self, cx: &mut Cx<'_, P>) {
         if self.log.former.count == 0 || cx.now < self.log.former.next_check_at {
             return;
@@ -140,7 +142,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Sends a member the digest of the former generations, if there are any.
+    /// Sends a member a digest of the messages that publishers sent before they restarted, if there are any.
     pub(in crate::broadcast) fn announce_former_generations(&mut self, cx: &mut Cx<'_, P>, to: MemberIndex) {
         if cx.config.broadcast.repair && self.log.has_former_to_announce() {
             self.intents.push(cx.stats, Target::member(cx.table, to), Intent::FormerDigest);

@@ -19,7 +19,7 @@ use crate::wire::tag;
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to wait for other members to supply a message that its origin has evicted.
 pub(crate) const EVICTED_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of origins that are asked for their digests in one check.
+/// Maximum number of publishers that are asked, in one check, which messages they still hold.
 const MAX_ASKED: usize = 4;
 /// Interval between sweeps that remove the records of old origins.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
@@ -78,7 +78,7 @@ impl<P: Peer> Broadcast<P> {
             log.holes_at.get_or_insert(cx.now + CHECK_INTERVAL);
         }
 
-        // A node with a memory budget cannot afford a head for every member.
+        // A node with a memory budget cannot afford to store a head (first and last sequence numbers) for every member.
         log.heads.members = if cx.budget.is_set() { 0 } else { cx.config.membership.max_members };
         // Delay eviction until the member table has filled, because heads are restored from disk before their members
         // are known. Keep the heads of members that are down, since they may only be partitioned.
@@ -102,7 +102,8 @@ impl<P: Peer> Broadcast<P> {
         });
     }
 
-    /// Handles a section of the anti-entropy exchange for heads.
+    /// Handles a section of the anti-entropy exchange for *heads*, the first and last sequence numbers of each
+    /// publisher.
     pub(crate) fn handle_heads(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
         if !cx.config.broadcast.enabled || !cx.config.broadcast.repair || !from.is_known() {
             return;
@@ -143,7 +144,8 @@ impl<P: Peer> Broadcast<P> {
         self.log.heads.put(cx.wall, &self.log.origins, out);
     }
 
-    /// Restores the heads written by [`Self::put_heads`]. Returns `None` if the data is corrupt.
+    /// Restores each publisher's first and last sequence numbers, as written by [`Self::put_heads`]. Returns `None` if
+    /// the data is corrupt.
     pub(crate) fn restore_heads(&mut self, cx: &Cx<'_, P>, bytes: &[u8]) -> Option<()> {
         self.log.heads.restore(cx.wall, cx.hashes, bytes)
     }

@@ -34,7 +34,7 @@ struct Entry {
     at: Instant,
     /// Approximate time at which the message was sent.
     published_at: Instant,
-    /// Whether the message is part of the fingerprint.
+    /// Whether the message is included in the history's fingerprint, the hash that members compare for anti-entropy.
     is_in_fingerprint: bool,
     /// Number of neighbours that the message was pushed to. `random_pushes` counts copies sent to random members.
     pushed: u8,
@@ -80,18 +80,19 @@ pub(crate) struct History {
     kept: VecDeque<Entry>,
     /// Index of the oldest message.
     front: HistoryIndex,
-    /// Index of the first message that is too recent to be announced.
+    /// Index of the first message that is too recent to be included in anti-entropy.
     aged: HistoryIndex,
     by_id: HashTable<HistoryIndex>,
     by_short: HashTable<HistoryIndex>,
     /// XOR of the short ids of the messages that are old enough to have reached every member, but too recent to have
     /// expired from any member's history.
     fingerprint: u32,
-    /// Messages in the fingerprint, ordered by publication time.
+    /// Messages in the fingerprint, ordered by publication time so that each can be removed from the fingerprint when
+    /// it gets too old.
     leaving: Schedule,
     /// Messages with a TTL, ordered by expiry time.
     expiring: Schedule,
-    /// Newest message for each hash in `supersedes`.
+    /// Maps the hash of each replacement key or cancelled message (`supersedes`) to the newest message with that hash.
     superseding: HashTable<(u64, HistoryIndex)>,
     /// Ids of withdrawn messages that have large payloads, so that those payloads can be dropped too.
     withdrawn_payloads: Vec<ShortId>,
@@ -248,7 +249,8 @@ impl History {
         content
     }
 
-    /// Fills in a message's omitted content. Returns whether the message replaced another one.
+    /// Stores the content of a message that first arrived without it because of topic filtering. Returns whether the
+    /// message replaced another one.
     pub(crate) fn fill(&mut self, index: HistoryIndex, mut held: StoredMessage) -> bool {
         let (supersedes, late, superseded) = self.supersede(index, &held);
         if late {
@@ -266,7 +268,7 @@ impl History {
         superseded
     }
 
-    /// Returns a message's topic hash if its content was omitted.
+    /// Returns a message's topic hash if the sender omitted its content because of topic filtering.
     pub(crate) fn omitted(&self, index: HistoryIndex) -> Option<TopicHash> {
         if self.omitted == 0 {
             return None;
@@ -277,12 +279,13 @@ impl History {
         }
     }
 
-    /// Whether the content of any stored message was omitted.
+    /// Whether any stored message arrived without its content because of topic filtering.
     pub(crate) fn has_omitted(&self) -> bool {
         self.omitted > 0
     }
 
-    /// Drains the ids of the large payloads whose messages were withdrawn since the last call.
+    /// Drains the ids of the large payloads whose messages have expired or been replaced or cancelled since the last
+    /// call.
     pub(crate) fn take_withdrawn_payloads(&mut self) -> Vec<ShortId> {
         core::mem::take(&mut self.withdrawn_payloads)
     }
@@ -292,7 +295,7 @@ impl History {
         !self.withdrawn_payloads.is_empty()
     }
 
-    /// Withdraws the messages that have expired, and returns their number.
+    /// Drops the content of the messages whose TTL has expired, and returns their number.
     pub(crate) fn expire(&mut self, now: Instant) -> u64 {
         let mut expired = 0;
         while let Some(index) = self.expiring.pop(now) {
@@ -436,7 +439,8 @@ impl History {
         Some(Evicted { held: oldest.held, published_at: oldest.published_at, origin: oldest.origin })
     }
 
-    /// Returns the next message that arrived before `before` and can be announced, and adds it to the fingerprint.
+    /// Adds the next message to the anti-entropy fingerprint and returns its id, provided that the message arrived
+    /// before `before`.
     pub(crate) fn next_aged(&mut self, before: Instant) -> Option<MessageId> {
         let at = usize::try_from(self.aged - self.front).ok()?;
         let kept = self.kept.get_mut(at).filter(|kept| kept.at < before)?;

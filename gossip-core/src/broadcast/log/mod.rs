@@ -41,13 +41,14 @@ pub(crate) struct Log {
     former: FormerGenerations,
     pub(crate) history: History,
     pub(crate) retained: Retained,
-    /// The last origin that was written into a digest.
+    /// The last publisher that was listed in a digest. The next digest continues after it.
     announced: NodeId,
     /// Where the search for an origin to evict resumes.
     checked: NodeId,
     pub(crate) heads: Heads,
     pub(crate) head_exchange: Exchange,
-    /// When to next check the heads for lost messages. `sweep_at` is when to next remove the records of old origins.
+    /// When to next check whether a publisher's first or last messages were lost. `sweep_at` is when to next remove the
+    /// records of old publishers.
     review_at: Instant,
     sweep_at: Instant,
     /// When to check for missing sequence numbers next.
@@ -56,12 +57,12 @@ pub(crate) struct Log {
     pub(crate) given_up: Vec<(Identity, (u64, u64, u64))>,
 }
 
-/// Bookkeeping for the records of origins' former generations. See [`former`].
+/// Bookkeeping for the records of messages that publishers sent before they restarted. See [`former`].
 #[derive(Debug, Default)]
 struct FormerGenerations {
     /// Number of records.
     count: usize,
-    /// The earliest time for the next check, which closes old records and announces the remaining ones again.
+    /// The earliest time for the next check, which drops expired records and announces the remaining ones again.
     next_check_at: Instant,
     /// Number of records to skip in the next digest, because earlier digests listed them.
     digest_offset: usize,
@@ -165,7 +166,8 @@ impl Log {
         self.origins.get_mut(&id.origin)?.record_mut(id.generation)
     }
 
-    /// Whether a message was received, was declared lost, or belongs to a closed generation of its origin.
+    /// Whether a message was received or declared lost. Also true for any message from before a publisher's restart
+    /// once the record of that generation has been dropped.
     pub(crate) fn knows(&self, id: MessageId) -> bool {
         let Some(latest) = self.origins.get(&id.origin) else { return false };
         match latest.record(id.generation) {
@@ -303,8 +305,8 @@ impl Log {
         })
     }
 
-    /// Returns or creates the record for one generation of an origin, unless that generation is closed or the table is
-    /// full.
+    /// Returns or creates the record for one generation of a publisher. Returns `None` if the table is full, or if the
+    /// generation is so old that its record has been dropped permanently.
     pub(crate) fn origin(
         &mut self,
         now: Instant,

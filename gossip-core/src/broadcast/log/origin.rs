@@ -36,7 +36,7 @@ pub(crate) struct Progress {
     pub(crate) repair_through: u64,
 }
 
-/// The progress of one pass of requests over an origin's missing messages.
+/// The progress of one pass through a publisher's missing messages, which are requested in ascending order.
 #[derive(Debug, Default)]
 pub(crate) struct Pass {
     /// The last sequence number requested.
@@ -60,7 +60,7 @@ pub(crate) struct Origin {
     loss: Option<Box<Loss>>,
     /// Lowest sequence number that may still be in the history.
     pub(crate) first_held: u64,
-    /// Highest sequence number that is old enough to be announced.
+    /// Highest sequence number whose message is old enough to be listed in an anti-entropy digest.
     pub(crate) last_aged: u64,
     /// Number of messages in the history.
     pub(crate) held: usize,
@@ -73,8 +73,8 @@ pub(crate) struct Origin {
     pub(crate) last_ordered: u64,
     /// The sequence range that covers all gaps reported for ordered messages.
     pub(crate) ordered_gap: (u64, u64),
-    /// Lowest sequence number received, or 0 once the start of the expected range is known. If the message with this
-    /// number arrived late, `late_start` is its arrival time.
+    /// Lowest sequence number received, used to estimate where the expected messages start. It is 0 once that start is
+    /// known. If the message with this number arrived late, `late_start` is its arrival time.
     lowest: u64,
     late_start: Option<Instant>,
     /// The sequence number up to which the origin has evicted its messages, and when this node learned that.
@@ -140,7 +140,8 @@ impl Origin {
         self.former.iter().chain([self]).filter(move |record| record.generation > generation)
     }
 
-    /// Permanently drops the record of a former generation. Returns its missing range, like [`Self::declare_lost`].
+    /// Permanently drops the record of one of the publisher's earlier generations. Returns the range of messages still
+    /// missing from it, like [`Self::declare_lost`].
     pub(super) fn close(&mut self, mut former: Self) -> Option<(u64, u64, u64)> {
         self.first_open_generation = self.first_open_generation.max(former.generation.saturating_add(1));
         if let Some(numbers) = former.declare_lost(former.top) {
@@ -199,8 +200,10 @@ impl Origin {
         (1..=self.top).contains(&low).then_some((low, self.top))
     }
 
-    /// Returns the first sequence number above `after` that is missing between received messages but not tracked as a
-    /// hole. This happens when older messages are pulled after the first one arrives.
+    /// Returns the first missing sequence number above `after` that gap detection does not cover.
+    ///
+    /// Gap detection starts at the first message that arrived. If older messages are pulled later, holes between them
+    /// are not tracked.
     pub(super) fn first_unwatched(&self, after: u64) -> Option<u64> {
         let lowest = Some(self.lowest).filter(|lowest| *lowest > 0)?;
         self.missing(lowest.max(after.saturating_add(1)), self.from.saturating_sub(1)).next()
@@ -230,7 +233,8 @@ impl Origin {
         self.held > 0 && self.first_held <= self.last_aged
     }
 
-    /// The entry of this generation in a digest.
+    /// Returns this generation's entry for an anti-entropy digest: the range of sequence numbers that this node can
+    /// supply.
     pub(super) fn announcement(&self, id: NodeId) -> Announcement {
         Announcement { origin: Identity::new(id, self.generation), first: self.first_held, last: self.last_aged }
     }
@@ -308,8 +312,8 @@ impl Origin {
         self.has_loss() || self.late_start.is_some() || self.missing(self.from, self.top).next().is_some()
     }
 
-    /// Whether the origin's digest is needed: a hole was detected by `before`, and the origin is not known to have
-    /// evicted the missing messages.
+    /// Whether to ask the publisher which messages it still holds. This is the case if a hole was detected by `before`,
+    /// and the publisher is not known to have evicted the missing messages.
     pub(crate) fn needs_digest(&self, before: Instant) -> bool {
         self.dropped.is_none() && self.hole.is_some_and(|(since, _)| since <= before)
     }

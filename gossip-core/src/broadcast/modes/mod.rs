@@ -118,7 +118,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Picks this round's random partner and queues the intent for it.
+    /// Picks this round's random partner, and queues `intent` to be sent to that member.
     fn call(&mut self, cx: &mut Cx<'_, P>, intent: Intent) {
         self.gossip.called = cx.table.pick(cx.rng, 1, |_| true).first().copied();
         if let Some(row) = self.gossip.called {

@@ -5,14 +5,14 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// Interval between tree rounds, and between RTT probes of other members.
+/// Interval between the root's periodic refreshes of the tree (*rounds*), and between RTT probes of other members.
 pub(super) const PERIOD: Duration = Duration::from_secs(10);
 /// Replaces [`PERIOD`] while the cluster is idle.
 pub(super) const IDLE_PERIOD: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(crate) struct IdleTimer {
-    /// The fingerprint of the member table.
+    /// The hash of the member table, used to detect membership changes.
     members: u32,
     changed_at: Instant,
 }

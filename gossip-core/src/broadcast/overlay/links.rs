@@ -47,14 +47,15 @@ pub(crate) struct Link<P> {
     pub(crate) measured: Instant,
     /// The liveness check in progress, if any.
     pub(crate) check: Option<Attempts>,
-    /// The neighbour's last tree advert, received at `advert_at`.
+    /// The last routing update (*advert*) from the neighbour, received at `advert_at`.
     pub(crate) advert: Option<Advert>,
     pub(crate) advert_at: Instant,
     /// The last advert sent to the neighbour. Set this to `None` to send the next advert even if nothing has changed.
     pub(crate) last_sent: Option<Advert>,
     /// Minimum time between adverts to the neighbour.
     pub(crate) adverts: RateLimit,
-    /// Number of remaining adverts that also carry this node's capabilities.
+    /// Number of upcoming tree adverts that will also tell the neighbour whether this node confirms and streams large
+    /// payloads.
     pub(crate) capability_adverts: u8,
     /// Whether this node is the neighbour's parent in the tree.
     pub(crate) child: bool,

@@ -40,7 +40,7 @@ const DROP_COPIES: usize = 3;
 /// Once this many link control messages are queued, the queue is cleared if the transport is not draining it.
 const LONG_QUEUE: usize = 16;
 
-/// A measured member that may become a neighbour.
+/// A member whose RTT has been measured, and that may become a neighbour.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate {
     pub(crate) row: MemberIndex,
@@ -72,7 +72,7 @@ pub(crate) struct Overlay {
     /// The candidate neighbours, nearest first.
     pub(crate) candidates: SmallVec<[Candidate; 0]>,
     pub(crate) requests: SmallVec<[LinkRequest; 0]>,
-    /// Number of members measured so far.
+    /// Number of members whose RTT has been measured so far.
     pub(crate) measured: usize,
     pub(crate) next_maintenance: Instant,
     /// From this time, maintenance may run early when another timer fires, which saves a wake-up.
@@ -115,7 +115,7 @@ impl Overlay {
         }
     }
 
-    /// Adds a measured member to the candidates.
+    /// Adds a member to the candidate neighbours after its RTT has been measured.
     fn measure(&mut self, row: MemberIndex, member: Identity, rtt: Duration) {
         self.candidates.retain(|candidate| candidate.row != row);
         let at = self.candidates.partition_point(|candidate| candidate.rtt <= rtt);
@@ -237,7 +237,8 @@ impl<P: Peer> Broadcast<P> {
         }
         let answer = match kind {
             LinkKind::Probe => Some(LinkKind::Echo),
-            // Also echo the check if this node has requested a link from the sender, whose acceptance may be in flight.
+            // If this node has requested a link from the sender, the acceptance may still be in flight. Respond as if
+            // the link existed, so that the sender does not drop it.
             LinkKind::Check if slot.is_some() || self.awaits(row) => Some(LinkKind::Echo),
             LinkKind::Check => Some(LinkKind::Drop),
             LinkKind::Request | LinkKind::Plea => {

@@ -8,7 +8,7 @@ use gossip_collections::backoff;
 
 use crate::time::{Instant, Throttle};
 
-/// Interval between messages under continuous change.
+/// Interval between messages once the backoff has reached its maximum.
 const SUSTAINED: Duration = Duration::from_secs(2);
 
 /// Tracks when the next message may be sent.

@@ -34,7 +34,7 @@ use crate::wire::{Item as _, List, Writer, tag};
 
 /// Maximum number of messages in the response to one pull request.
 pub(crate) const MAX_PULLED: usize = 64;
-/// Responses with up to this many messages always use datagrams. Larger ones may use the stream lane.
+/// Responses with up to this many messages always use datagrams. Larger ones may use the stream transport.
 const MAX_SMALL_RESPONSE_MESSAGES: usize = 16;
 /// If the queue of responses has not been empty for this long, the node assumes that it is overloaded by pull requests.
 const STANDING_QUEUE: Duration = Duration::from_secs(1);
@@ -215,7 +215,7 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Chooses the lane for a response with this many messages.
+/// Chooses between datagrams and the stream transport for a response with this many messages.
 fn target_for<P: Peer>(cx: &mut Cx<'_, P>, addr: &P, messages: usize) -> Target<P> {
     if messages > MAX_SMALL_RESPONSE_MESSAGES {
         Target::preferring_stream(cx, addr.clone())

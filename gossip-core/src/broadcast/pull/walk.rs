@@ -31,24 +31,27 @@ use crate::wire::broadcast::Announcement;
 use crate::wire::pages::{Cursor, Page};
 use crate::wire::{Item as _, List, Writer, tag};
 
-/// Maximum backoff exponent for walks that find no new messages.
+/// Maximum backoff exponent for *walks* (paginated digest comparisons) that find no new messages.
 const MAX_DOUBLINGS: u32 = 5;
-/// Number of unproductive walks after which the delay between walks doubles. It is above 1 because a walk needs four
-/// packets, so under heavy loss most walks fail even though there are messages to recover.
+/// The delay between *walks* (paginated digest comparisons) doubles after this many have found nothing. The value is
+/// above 1 because a walk needs four packets, so under heavy loss most walks fail even though there are messages to
+/// recover.
 const WALKS_PER_DOUBLING: u32 = 4;
 /// How long until a persistent fingerprint mismatch is treated as a new one, in multiples of [`timing::settled_after`].
 const MISMATCH_LIFETIME_FACTOR: u32 = 25;
-/// After this many maximum-size pull requests have returned nothing new, the walk skips the current origin's remaining
-/// messages. A digest lists only a range of sequence numbers, and the peer may lack any number of them.
+/// After this many maximum-size pull requests have returned nothing new, the digest comparison skips the current
+/// publisher's remaining messages. A digest lists only a range of sequence numbers, and the peer may lack any number of
+/// them.
 const MAX_EMPTY_REQUESTS: u8 = 8;
-/// The token of a page that is requested outside of a walk.
+/// The token for requesting a single page of a digest, without continuing to the following pages.
 pub(in crate::broadcast) const SINGLE_PAGE: u8 = 0;
 
 #[derive(Debug)]
 pub(in crate::broadcast) struct Walk<P> {
     /// When the current fingerprint mismatch was first seen.
     mismatch_since: Option<Instant>,
-    /// The message at which the walk resumes. `None` on the first page and between walks.
+    /// The message at which the digest comparison resumes. `None` on the first page, and while no comparison is in
+    /// progress.
     position: Option<MessageId>,
     /// The member from which a page was requested. `token` identifies the request.
     peer: Option<P>,
@@ -56,15 +59,17 @@ pub(in crate::broadcast) struct Walk<P> {
     /// When the page was requested. The request times out at `lost_at`.
     asked_at: Instant,
     lost_at: Instant,
-    /// The first origin that did not fit into this node's own page.
+    /// The first publisher that did not fit into the page of its own digest that this node sent.
     own_rest: Option<Identity>,
-    /// Number of pages in the last walk that did not reveal any missing message. Each such page delays the next walk.
+    /// Number of digest pages in the last comparison that did not reveal any missing message. Each such page delays the
+    /// next comparison.
     idle_pages: u32,
     /// Number of maximum-size pull requests since the peer last supplied a new message.
     empty_requests: u8,
-    /// Number of walks since the last new message.
+    /// Number of digest comparisons since the last new message.
     pub(in crate::broadcast) idle_walks: u32,
-    /// Whether the current packet contained a cursor.
+    /// Whether the packet being processed contained a cursor, which requests a specific page of the digest. Only the
+    /// first cursor in a packet is handled.
     pub(in crate::broadcast) has_cursor_in_packet: bool,
 }
 
@@ -113,8 +118,8 @@ impl<P: Peer> Broadcast<P> {
         _ = packet.section(tag::MESSAGE_FINGERPRINT, |w| w.u32(fingerprint));
     }
 
-    /// Handles a member's fingerprint. A mismatch starts a walk. While the local fingerprint is still changing, the
-    /// walk starts only if the mismatch persists.
+    /// Handles the hash of a member's history. If it differs from this node's, starts a digest comparison (*walk*).
+    /// While the local hash is still changing, the comparison starts only if the mismatch persists.
     pub(in crate::broadcast) fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &P, fingerprint: u32) {
         if self.log.agrees(cx.now, &Retention::new(cx), fingerprint) {
             self.walk.mismatch_since = None;
@@ -140,11 +145,11 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Requests the page at the walk's position. `messages` is the number of pulled messages that the peer will send
+    /// Requests the next page of the peer's digest. `messages` is the number of pulled messages that the peer will send
     /// before that page.
     fn ask_for_page(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, messages: usize) {
-        // Each datagram that arrives extends the timeout. A frame shows no progress until it is complete, so allow for
-        // its transfer time in advance.
+        // Each datagram that arrives extends the timeout. A stream frame shows no progress until it is complete, so
+        // allow for its transfer time in advance.
         let transfer = match to.lane {
             Lane::Stream => cx.table.link_to(to.row).receive_timeout(messages * self.log.history.average_bytes()),
             Lane::Datagram => Duration::ZERO,
@@ -175,7 +180,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles a cursor or a page.
+    /// Handles a request for a page of this node's digest (a cursor), or a page of another member's digest.
     pub(crate) fn handle_paging(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
         if !cx.config.broadcast.enabled || !from.is_known() {
             return;
@@ -244,8 +249,8 @@ impl<P: Peer> Broadcast<P> {
         self.intents.push(cx.stats, Target::answer(from), Intent::Digest { wants_answer: false });
     }
 
-    /// Handles digest entries received outside a walk. If they reveal many missing messages, starts a walk to find the
-    /// rest.
+    /// Handles digest entries that are not part of a paginated comparison (*walk*). If they reveal many missing
+    /// messages, starts a walk to find the rest.
     fn handle_announcements(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -264,8 +269,8 @@ impl<P: Peer> Broadcast<P> {
         self.ask_for_page(cx, request.to, request.messages);
     }
 
-    /// Advances the walk to the first message that has not been both compared and requested, or ends the walk if there
-    /// is none. `rest` is where the peer's next page starts.
+    /// Advances the digest comparison to the first message that has not been both compared and requested, or ends the
+    /// comparison if there is none. `rest` is where the peer's next page starts.
     fn advance_walk(&mut self, cx: &mut Cx<'_, P>, request: Request<P>, rest: Option<Identity>) {
         let walk = &mut self.walk;
         walk.idle_pages = walk.idle_pages.saturating_add(u32::from(request.messages == 0));
@@ -328,7 +333,8 @@ mod tests {
     use super::*;
     use crate::broadcast::harness::Harness;
 
-    /// Whether the first mismatch starts a walk if it occurs `quiet` after the node's last message.
+    /// Whether a fingerprint mismatch immediately starts a digest comparison if it occurs `quiet` after the node's last
+    /// message.
     fn walks_immediately(quiet: Duration) -> bool {
         let mut harness = Harness::new(2);
         harness.now = harness.now + Duration::from_secs(10);

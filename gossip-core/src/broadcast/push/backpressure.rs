@@ -24,7 +24,8 @@ impl<P: Peer> Broadcast<P> {
             return Some(MIN_RETRY_AFTER);
         }
         if self.links.len() == 0 {
-            // Without neighbours, each queued intent needs at least one packet of its own.
+            // Without neighbours, messages are not coalesced in a link's send queue, so each queued entry needs at
+            // least one packet of its own.
             let packets = max_bytes / cx.config.transport.datagram_mtu;
             return (self.intents.waiting() > packets).then_some(MIN_RETRY_AFTER);
         }

@@ -45,7 +45,7 @@ pub(crate) struct Flight {
     pub(crate) delayed: Slots,
     /// Neighbours whose ack timer expired while the message was still queued.
     pub(crate) overdue: Slots,
-    /// Whether the message has yet to be announced.
+    /// Whether the message's id has yet to be announced to the neighbours outside the tree.
     pub(crate) needs_announcement: bool,
     /// Whether the message was pulled when it was already old enough to have reached all members.
     pub(crate) settled: bool,
@@ -192,8 +192,10 @@ impl Flights {
         self.flights.front()
     }
 
-    /// Returns the view through which the outbox of a link writes its messages. `queued` is the number of bytes in the
-    /// uplink's queue. `due` is the ack deadline for messages whose timer expired while they were in the outbox.
+    /// Returns the gate that checks and records each message as it is written into a packet for one neighbour.
+    ///
+    /// `queued` is the number of bytes in the uplink's queue. `due` is the new ack deadline for messages whose timer
+    /// expired while they were waiting to be sent.
     pub(crate) fn gate(&mut self, now: Instant, slot: LinkSlot, due: Instant, queued: u64) -> LinkGate<'_> {
         LinkGate { flights: self, now, slot, due, queued }
     }

@@ -41,7 +41,7 @@ struct Missing {
     due: Instant,
     /// The neighbours that announced the message, in the order of their announcements.
     announcers: SmallVec<[Announcer; MAX_ANNOUNCERS]>,
-    /// Number of rounds of grafts.
+    /// Number of rounds of requests (*grafts*) for the message so far.
     rounds: u8,
 }
 
@@ -140,8 +140,8 @@ impl Missing {
         is_added
     }
 
-    /// Starts a round of grafts and returns the announcers to ask, preferring the least tried and then the nearest. The
-    /// round uses the shortest of their timeouts, so that a slow link does not delay a fast one.
+    /// Starts a round of requests for the message, and returns the neighbours to ask, preferring the least tried and
+    /// then the nearest. The round uses the shortest of their timeouts, so that a slow link does not delay a fast one.
     fn begin_round(&mut self, now: Instant, timeout_of: impl Fn(LinkSlot) -> Duration) -> SmallVec<[LinkSlot; 2]> {
         // After the first timeout, ask two neighbours at a time.
         let count = if self.rounds == 0 { 1 } else { 2 };
@@ -173,8 +173,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Returns the minimum age at which a message is announced. It is higher under load, to avoid grafts for messages
-    /// that are merely queued at a relay.
+    /// Returns the minimum age at which a message's id is announced. The age is higher under load, so that neighbours
+    /// do not request messages that are merely queued at a relay.
     fn announced_after(&self, cx: &Cx<'_, P>) -> Duration {
         if self.tree.load.is_high() {
             LOADED_DELAY.max(timing::propagation_time(cx.table))
@@ -183,7 +183,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Announces messages that are old enough to neighbours that are not known to have them.
+    /// Announces the ids of sufficiently old messages to each neighbour that is not known to have them.
     pub(in crate::broadcast) fn announce(&mut self, cx: &mut Cx<'_, P>) {
         if self.lazy.next_round().is_none_or(|at| at > cx.now) {
             return;
@@ -291,7 +291,7 @@ impl<P: Peer> Broadcast<P> {
         if let Some(missing) = lazy.missing.get_mut(&id) {
             let is_new = missing.add_announcer(slot);
             if let Some(link) = self.links.get(slot).filter(|_| is_new && missing.rounds > 0) {
-                // The backoff should not apply to a new announcer.
+                // Ask this neighbour soon. The backoff came from requests to other neighbours, so it should not apply.
                 missing.due = missing.due.min(cx.now + link.path.timeout());
             }
             if asks && missing.rounds == 0 {
@@ -344,9 +344,10 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Returns how long to wait for an announced message before it is grafted.
+/// Returns how long to wait for an announced message before requesting it from a neighbour that announced it.
 fn graft_delay<P: Peer>(cx: &Cx<'_, P>) -> Duration {
-    // Under high loss, a late message is probably awaiting retransmission in the tree, and a graft is faster.
+    // Under high loss, a late message is probably awaiting retransmission in the tree, so requesting it directly is
+    // faster.
     if super::should_retransmit_early(cx) {
         cx.table.typical_round_trip() * 3 / 5
     } else {

@@ -67,7 +67,8 @@ impl<P: Peer> Broadcast<P> {
         let is_congested = self.flights.window.is_congested();
         self.tree.dirty |= self.tree.load.count(cx.now, no_neighbour_has_it, is_congested, self.links.len());
         let branches = self.tree.branches(&self.links);
-        // The message count does not reflect large payloads, or a low message rate that still saturates the uplink.
+        // Also check the uplink directly, because counting messages misses large payloads, and a low message rate can
+        // still saturate a slow uplink.
         let is_payload_queued = self.bulk.is_busy() && cx.uplink.backlog.is_nearly_full(cx.now);
         if is_payload_queued || cx.uplink.limit(cx.now).is_some() {
             self.tree.dirty |= self.tree.load.on_uplink_full(cx.now, branches.len());

@@ -49,7 +49,7 @@ pub(crate) struct MessageHandOver {
     payloads: BTreeMap<ShortId, Payload>,
     /// The first history index that has not been scanned yet.
     next_place: HistoryIndex,
-    /// The token of each query.
+    /// The token of each receipt query, which matches a response to its chunk of messages.
     tokens: Vec<u16>,
     resends_left: usize,
     /// The live targets that have responded. The handoff waits until each of them has every payload, because other
@@ -76,7 +76,8 @@ impl MessageHandOver {
             }
             self.messages.push(Pending { index, short, is_acknowledged, holders: 0 });
             if let Some(parts) = broadcast.bulk.parts(short) {
-                // End super-seeding. It saves bandwidth, but a lost offer would stall the transfer for seconds.
+                // Let any member request any part. Offering each part to a single member (super-seeding) saves
+                // bandwidth, but a lost offer would stall the transfer for seconds.
                 broadcast.bulk.open(short);
                 self.payloads.insert(short, Payload { parts, is_confirmed: false, holders: 0 });
             }

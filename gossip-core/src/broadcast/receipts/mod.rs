@@ -30,7 +30,8 @@ const MAX_ASKED: usize = 4096;
 /// Maximum number of members that a survey queries per `REQUEST_INTERVAL`.
 const QUERY_BATCH: usize = 64;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
-/// Number of receipt requests before a message that was published without any neighbours is reported as unacknowledged.
+/// If this node publishes a message while it has no neighbours, it asks other members up to this many times whether
+/// they have the message before reporting it as unacknowledged.
 const MAX_RECEIPT_REQUESTS: u8 = 3;
 
 /// The delivery status of a message, returned by [`super::Broadcasts::delivery`].

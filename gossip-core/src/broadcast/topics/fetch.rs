@@ -155,8 +155,8 @@ impl<P: Peer> Broadcast<P> {
         Some(Target::to(wanting[cx.rng.below(wanting.len())].clone()))
     }
 
-    /// Ends a fetch without the content, because the message was withdrawn or has left the history, or because no
-    /// member supplied the content.
+    /// Gives up fetching a message's content. This happens if the message has expired, been replaced or cancelled, or
+    /// left the history, or if no member supplied the content.
     fn stop_fetching(&mut self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash, index: Option<HistoryIndex>) {
         let withdrawn = index.is_some_and(|index| self.log.history.omitted(index).is_none());
         if !withdrawn {

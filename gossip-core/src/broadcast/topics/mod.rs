@@ -24,7 +24,7 @@ use crate::time::Instant;
 use crate::wire::broadcast::{Class, Interests as Advert, TopicHash};
 use crate::wire::{Writer, tag};
 
-/// How long an id-only message is delayed for batching.
+/// How long a message that is sent without its content (as an id only) is delayed for batching.
 const ID_BATCH_DELAY: Duration = Duration::from_millis(20);
 
 /// This node's subscriptions and topic routing state.
@@ -40,7 +40,7 @@ pub(crate) struct Topics {
     /// last computation.
     pub(crate) changed: bool,
     branches: Slots,
-    /// The topic filter for the response to the current packet.
+    /// The topics that the sender of the current packet subscribes to. The response omits the content of other topics.
     response_filter: Option<(Instant, Option<MemberIndex>, Interests)>,
 }
 
@@ -70,7 +70,8 @@ impl Topics {
         self.names.as_ref().is_none_or(|names| reserved || names.contains(message.topic()))
     }
 
-    /// Takes the topic filter for the response to the current packet. The default is all topics.
+    /// Takes the set of topics whose content the sender of the current packet wants in the response. The default is all
+    /// topics.
     pub(crate) fn asked(&mut self, now: Instant, by: Option<MemberIndex>) -> Interests {
         let response_filter = self.response_filter.take().filter(|(at, of, _)| (*at, *of) == (now, by));
         response_filter.map_or(Interests::All, |(.., wanted)| wanted)
@@ -119,7 +120,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Records the topic filter for the response to the current packet.
+    /// Records the topics whose content the sender of the current packet wants in the response.
     pub(super) fn set_response_filter(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>, advertised: &Advert<'_>) {
         self.topics.response_filter = Some((cx.now, from.row, Interests::from_wire(advertised.topics)));
     }
@@ -195,7 +196,8 @@ impl<P: Peer> Broadcast<P> {
         link.into_iter().for_each(|link| link.write_wanted(packet));
     }
 
-    /// Writes the topic filter for a request, unless this node subscribes to all topics.
+    /// Adds this node's subscriptions to a request, so that the response omits the content of other topics. Writes
+    /// nothing if this node subscribes to all topics.
     pub(super) fn write_response_filter(&self, packet: &mut Writer<'_>) {
         if self.topics.own != Interests::All {
             _ = packet.section(tag::INTERESTS, |w| Advert::tell(true, self.topics.own.topics(), w));

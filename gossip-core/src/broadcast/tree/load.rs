@@ -25,15 +25,18 @@ const BUSY_MESSAGES: u16 = 10;
 const BUSY_INTERVALS: u8 = 4;
 /// High load ends after this long without a busy interval.
 const LOAD_COOLDOWN: Duration = Duration::from_secs(5);
-/// Number of copies of each message that a node under load sends, if others can carry the rest.
+/// Target number of copies of each message that a node sends under high load, provided that other nodes can take over
+/// its remaining children.
 const COPIES: usize = 3;
 /// If more bytes than this are queued for neighbours, a node under load sheds one more child.
 const BACKLOG: usize = 128 << 10;
-/// Penalty increment for each excess child. The last child within the limit gets a penalty of a quarter of this step.
+/// Extra distance that an overloaded node advertises for each excess child, to make children choose another parent. The
+/// last child within the limit gets a quarter of this step.
 const PENALTY_STEP: u32 = (20_000 / UNIT) as u32;
-/// Delay before the first request for a round, so that other nodes can detect the load too.
+/// Delay before an overloaded node first asks the root to rebalance the tree, so that other nodes can detect the load
+/// too.
 const SEEN_BY_ALL: Duration = Duration::from_millis(20);
-/// Bounds on the interval between requests for a rebalancing round.
+/// Bounds on the interval between requests for the root to rebalance the tree.
 const MIN_ROUND_WAIT: Duration = Duration::from_millis(300);
 const MAX_ROUND_WAIT: Duration = Duration::from_secs(8);
 
@@ -52,12 +55,13 @@ pub(crate) struct Load {
     /// When the current period of high load ends, if there is one.
     until: Option<Instant>,
     pub(crate) uplink: CopyTime,
-    /// When to request the next round, and how long to wait after that request.
+    /// When to next ask the root to rebalance the tree, and how long to wait after that request.
     rebalance_at: Option<Instant>,
     wait: Duration,
 }
 
-/// Extra distance that is advertised to a neighbour.
+/// Extra distance to the root that an overloaded node advertises to a neighbour, so that the neighbour prefers another
+/// parent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Penalty {
     /// The penalty in distance units.

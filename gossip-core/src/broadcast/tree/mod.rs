@@ -35,15 +35,18 @@ use crate::protocol::{Cx, Target};
 use crate::time::Instant;
 use crate::wire::overlay::Advert;
 
-/// Initial interval between requested rounds, which then backs off exponentially. This and the next two constants are
-/// multiples of the slowest link's timeout, so that they adapt to the network.
+/// Initial interval between the rounds (tree recomputations) that the root starts on request. The interval then backs
+/// off exponentially. This and the next two constants are multiples of the slowest link's timeout, so that they adapt
+/// to the network.
 const MIN_ROUND_INTERVAL: u32 = 2;
-/// How long a node with neighbours waits to hear of a root with a lower short name before claiming to be the root
-/// itself.
+/// How long a node with neighbours waits to hear of a better root before claiming to be the root itself. The member
+/// with the lowest short name (identity hash) wins.
 const ROOT_CLAIM_DELAY: u32 = 4;
-/// How long the parent may lag behind the newest round known to other neighbours.
+/// How long the parent's round number may lag behind that of other neighbours before this node stops preferring it, as
+/// a multiple of the slowest link's timeout.
 const STALE_PARENT_TIMEOUT: u32 = 16;
-/// Maximum number of rounds by which an advert may be ahead. A node never misses this many rounds from an honest root.
+/// Maximum amount by which the round number in an advert may exceed this node's. A node never misses this many rounds
+/// from an honest root.
 const MAX_ROUNDS_AHEAD: u16 = 1 << 14;
 /// How long a node without a route remembers its root. Without this expiry, a forged round or a root that has left the
 /// overlay could exclude the node from the tree permanently (compare RFC 8966 §3.7.3).
@@ -87,7 +90,8 @@ pub(crate) struct Tree {
     request_round_at: Option<Instant>,
     /// When to resend the advert to a new parent that has not confirmed this node as its child.
     adopt_at: Option<(LinkSlot, Instant)>,
-    /// Whether a request for a new round still has to be forwarded to the parent.
+    /// Whether a request for the root to start a new round (tree recomputation) still has to be forwarded to the
+    /// parent.
     needs_round: bool,
     /// When the next rate-limited advert may be sent.
     advertise_at: Option<Instant>,
@@ -140,7 +144,7 @@ impl Tree {
         }
     }
 
-    /// Brings the next round forward if the cluster is no longer idle.
+    /// Schedules the root's next periodic refresh of the tree earlier if the cluster is no longer idle.
     pub(crate) fn schedule_round(&mut self, now: Instant, idle: &IdleTimer) {
         self.next_round = self.next_round.min(idle.next_after(self.last_round).max(now));
     }
@@ -377,7 +381,8 @@ impl<P: Peer> Broadcast<P> {
         self.rebalance_children(cx);
         let is_root = |tree: &Tree| tree.route.is_some_and(|route| route.root == me);
         let Some(mut route) = self.tree.choose(cx.table, me, &self.links, cx.now) else {
-            // Without neighbours no root is known. This node may have been the root under an old short name.
+            // Without neighbours, no root is known. Clear the route even if this node was the root, because its short
+            // name may have changed since then.
             (self.tree.route, self.tree.adopt_at, self.tree.advertise_at) = (None, None, None);
             return;
         };
@@ -442,8 +447,8 @@ impl<P: Peer> Broadcast<P> {
                 self.tree.advertise_at = Some(self.tree.advertise_at.map_or(at, |first| first.min(at)));
                 continue;
             }
-            // Do not back off when advertising a root with a lower short name. Until the root is lost, that can happen
-            // at most once per member.
+            // An advert for a better root (one with a lower short name) does not increase the backoff. This is safe
+            // because the root can improve at most once per member until it is lost.
             let lower = link.last_sent.is_some_and(|last_sent| advert.root < last_sent.root);
             link.adverts.sent(cx.now, link.path.timeout(), !lower);
             self.tree.needs_round &= !advert.hurry;

@@ -18,9 +18,10 @@ pub(super) use self::supply::Supply;
 use crate::config::Config;
 use crate::wire::streamed::Status;
 
-/// Maximum number of outstanding orders on a link.
+/// Maximum number of outstanding *orders* (requests to stream a range of parts) on a link.
 const MAX_ORDERS: usize = 1024;
-/// For this long after an order on a link, the link streams even payloads that are small enough to push.
+/// For this long after a stream request on a link, even small payloads are streamed over that link instead of being
+/// pushed as datagrams.
 const STREAMING_FOR: Duration = Duration::from_secs(1);
 
 /// Whether this node streams payloads. Streaming is disabled if `max_bytes_per_second` is set, because a rate limit
@@ -29,7 +30,7 @@ fn streams(config: &Config) -> bool {
     config.transport.stream.is_some() && config.max_bytes_per_second == 0
 }
 
-/// Returns the capability that this node advertises to its neighbours.
+/// Returns the status that tells neighbours whether this node can stream payloads, or only confirms their receipt.
 pub(super) fn capability(config: &Config) -> Status {
     if streams(config) { Status::Supplies } else { Status::Confirms }
 }

@@ -26,37 +26,38 @@ const MAX_STREAM_RTT: Duration = Duration::from_millis(10);
 /// Initial limit on outstanding bytes. `MAX_WINDOW` stays below the 1 MiB that transports queue per peer.
 const INITIAL_WINDOW: usize = 16 << 10;
 const MAX_WINDOW: usize = 768 << 10;
-/// If an order completes within this time, the window grows to `GROWTH` times the bytes that were outstanding. A link
-/// that reaches the maximum window has therefore carried about 4 MB/s, and is considered fast.
+/// If a stream request completes within this time, the window grows to `GROWTH` times the bytes that were outstanding.
+/// A link that reaches the maximum window has therefore carried about 4 MB/s, and is considered fast.
 const FAST_ORDER_TIME: Duration = Duration::from_millis(50);
 const GROWTH: usize = 4;
-/// A link that has not reached the maximum window is considered slow once this many orders have completed late without
-/// the window growing.
+/// A link is considered too slow for streaming once this many requests have completed late without the window growing.
+/// A link that has reached the maximum window is exempt.
 const MAX_LATE: u8 = 4;
 /// Timeout for the first frame, in multiples of [`base_timeout`]. `STALL_TIMEOUTS` applies to subsequent frames.
 const FIRST_FRAME_TIMEOUTS: u32 = 5;
 const STALL_TIMEOUTS: u32 = 20;
 
-/// An outstanding order.
+/// An outstanding request for a neighbour to stream a range of parts.
 #[derive(Clone, Copy, Debug)]
 struct PendingOrder {
     /// The remaining parts, whose total size is `bytes`.
     rest: Order,
     bytes: usize,
     at: Instant,
-    /// Bytes outstanding when the order was sent, including its own.
+    /// Number of bytes that were outstanding on the link when this request was sent, including the bytes that it asks
+    /// for.
     depth: usize,
 }
 
-/// This node's orders to a neighbour.
+/// This node's *orders* to a neighbour: requests to stream ranges of parts.
 #[derive(Debug)]
 pub(in crate::broadcast::bulk) struct Orders {
-    /// Whether the neighbour accepts orders.
+    /// Whether the neighbour has advertised that it streams payloads on request.
     pub(in crate::broadcast::bulk) are_accepted: bool,
     /// Whether an RTT of at most `MAX_STREAM_RTT` was ever measured. This flag is never reset, because later samples
     /// may include queueing delay.
     is_near: bool,
-    /// Payloads that still have to be ordered, each with the number of the first part that has not been ordered yet.
+    /// Payloads that still have to be requested from the neighbour, each with the number of its first unrequested part.
     wanted: VecDeque<(ShortId, u32)>,
     open: VecDeque<PendingOrder>,
     open_bytes: usize,
@@ -92,19 +93,20 @@ impl Orders {
     /// Records that a frame arrived from the neighbour.
     pub(in crate::broadcast::bulk) fn on_frame(&mut self, now: Instant, stream: &mut Stream) {
         if !self.has_received || self.window == MAX_WINDOW {
-            // The stream lane works, so attribute any earlier timeout to a slow connection setup or a paused process.
+            // The stream connection works, so attribute any earlier timeout to a slow connection setup or a paused
+            // process.
             stream.handle_heard();
         }
         self.has_received = true;
         self.waits_since = now;
     }
 
-    /// Whether enough of the window is free to justify sending more orders.
+    /// Whether enough of the window is free to justify sending more stream requests.
     fn are_due(&self) -> bool {
         !self.wanted.is_empty() && self.open_bytes <= self.window / 4 * 3 && self.open.len() < MAX_ORDERS
     }
 
-    /// Updates the window after an order completes. Returns whether the link is too slow for large payloads.
+    /// Updates the window after a stream request completes. Returns whether the link is too slow for large payloads.
     fn update_window(&mut self, now: Instant, filled: &PendingOrder) -> bool {
         let grown = (filled.depth * GROWTH).min(MAX_WINDOW);
         if now > filled.at + FAST_ORDER_TIME {
@@ -144,7 +146,7 @@ impl<P: Peer> Bulk<P> {
         })
     }
 
-    /// Adds a payload to the store, and orders it as soon as the window allows.
+    /// Adds a payload to the store, and asks the neighbour to stream it as soon as the window allows.
     pub(in crate::broadcast::bulk) fn order(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -166,7 +168,7 @@ impl<P: Peer> Bulk<P> {
         self.neighbours.review_by(cx.now + base_timeout(cx));
     }
 
-    /// Writes as many orders as the window allows. Returns whether some did not fit into the frame.
+    /// Writes as many stream requests as the window allows. Returns whether some did not fit into the frame.
     pub(in crate::broadcast::bulk) fn write_orders(
         &mut self,
         cx: &Cx<'_, P>,
@@ -199,8 +201,8 @@ impl<P: Peer> Bulk<P> {
             Ok(false)
         });
         if written == 0 && orders.wanted.is_empty() {
-            // The parts were pushed before the order could be sent. An empty order still tells the neighbour to stop
-            // pushing.
+            // The neighbour pushed the parts before this node could request them. Send an empty request anyway, because
+            // it tells the neighbour to stop pushing.
             _ = packet.section(tag::BODY_ORDER, |_| Ok(()));
         }
         orders.are_due()
@@ -216,7 +218,7 @@ impl<P: Peer> Bulk<P> {
         let open = &mut orders.open[at];
         let body = self.bodies.get_mut(short).filter(|body| body.is_ordered);
         let count = body.as_ref().and_then(|body| body.count(first, bytes)).filter(|_| bytes.len() <= open.bytes);
-        // A rejection ends the order, as does a span that is invalid or no longer needed.
+        // The request ends if the neighbour rejects it, or sends parts that are invalid or no longer needed.
         let filled = if count.is_some() { bytes.len() } else { open.bytes };
         open.bytes -= filled;
         open.rest.first += count.unwrap_or(0);
@@ -242,7 +244,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Abandons orders that have timed out. Returns whether the link still needs to be monitored.
+    /// Abandons stream requests that have timed out. Returns whether the link still needs to be monitored.
     pub(in crate::broadcast::bulk) fn review_orders(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) -> bool {
         let Some(neighbour) = self.neighbours.get_mut(slot) else { return false };
         let (has_lane, orders) = (cx.table.takes_frames(neighbour.row, cx.now), &mut neighbour.orders);
@@ -270,7 +272,7 @@ impl<P: Peer> Bulk<P> {
         true
     }
 
-    /// Falls back to downloading from partners for payloads whose orders were abandoned.
+    /// Falls back to downloading from partners for payloads whose stream transfer was abandoned.
     pub(in crate::broadcast::bulk) fn fall_back_to_partners(&mut self, cx: &mut Cx<'_, P>) {
         let mut origin = None;
         for short in core::mem::take(&mut self.abandoned_orders) {

@@ -17,26 +17,27 @@ use crate::time::Instant;
 use crate::wire::streamed::{Order, Span};
 use crate::wire::{List, Writer};
 
-/// At high message rates, a neighbour is expected to keep streaming for this long after its last order.
+/// At high message rates, a neighbour that has asked for a payload to be streamed is expected to keep doing so for this
+/// long.
 const REMEMBERED: Duration = Duration::from_secs(30);
-/// Keepalive interval for a neighbour with pending orders, in multiples of [`base_timeout`].
+/// Keepalive interval for a neighbour that is waiting for streamed parts, in multiples of [`base_timeout`].
 const KEEP_ALIVE_TIMEOUTS: u32 = 2;
-/// Orders for deferred payloads are rejected if no part arrives for this long, in multiples of [`base_timeout`].
-/// Neighbours with full stores could otherwise deadlock.
+/// A request to stream a payload that is still in this node's backlog is rejected if no part arrives for this long, in
+/// multiples of [`base_timeout`]. Neighbours with full stores could otherwise deadlock.
 const BACKLOG_TIMEOUTS: u32 = 5;
 /// Maximum number of streamed copies of a payload, so that peers cannot make this node upload indefinitely.
 const MAX_COPIES: u32 = 2 * MAX_LINKS as u32;
 
-/// A neighbour's orders to this node.
+/// The ranges of parts that a neighbour has asked this node to stream.
 #[derive(Debug, Default)]
 pub(in crate::broadcast::bulk) struct Supply {
-    /// The parts to send, and when they were ordered.
+    /// The parts to send, and when they were requested.
     open: VecDeque<(Order, Instant)>,
     last_order: Option<Instant>,
     last_frame: Instant,
 }
 
-/// What to do next with an order.
+/// What to do next with a neighbour's stream request.
 enum Step<'a> {
     Send(&'a [u8], u32),
     /// The next part has not arrived yet.
@@ -46,7 +47,7 @@ enum Step<'a> {
     Refuse,
 }
 
-/// Decides how to serve an order for a stored payload. `room` is the number of bytes left in the frame.
+/// Decides how to serve a stream request for a stored payload. `room` is the number of bytes left in the frame.
 fn step<'a>(body: &'a Body, order: &Order, room: usize) -> Step<'a> {
     let end = order.first + order.count;
     if order.count == 0 || end > body.parts() || body.streamed > body.parts() * MAX_COPIES {
@@ -66,8 +67,8 @@ fn step<'a>(body: &'a Body, order: &Order, room: usize) -> Step<'a> {
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Whether a neighbour has sent an order recently, and is therefore expected to order the next payload too. Parts
-    /// need not be pushed to such a neighbour.
+    /// Whether a neighbour has recently asked for a payload to be streamed, and is therefore expected to ask for the
+    /// next one too. Parts need not be pushed to such a neighbour.
     pub(in crate::broadcast) fn will_order(&self, now: Instant, slot: LinkSlot, is_busy: bool) -> bool {
         let last = self.neighbours.get(slot).and_then(|neighbour| neighbour.supply.last_order);
         last.is_some_and(|at| now < at + if is_busy { REMEMBERED } else { STREAMING_FOR })
@@ -93,14 +94,14 @@ impl<P: Peer> Bulk<P> {
         self.neighbours.review_by(cx.now + base_timeout(cx));
     }
 
-    /// Resumes the orders that were waiting for parts.
+    /// Resumes serving the stream requests that were waiting for parts to arrive at this node.
     pub(in crate::broadcast::bulk) fn resume_supply(&mut self, cx: &mut Cx<'_, P>) {
         let waiting = self.neighbours.iter().filter(|(_, neighbour)| !neighbour.supply.open.is_empty());
         let waiting: Slots = waiting.map(|(slot, _)| slot).collect();
         waiting.iter().for_each(|slot| self.flush(cx, slot, Lane::Stream));
     }
 
-    /// Drops orders that have timed out and retries the rest. Returns whether any remain.
+    /// Drops a neighbour's stream requests that have timed out, and retries the rest. Returns whether any remain.
     pub(in crate::broadcast::bulk) fn review_supply(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) -> bool {
         let Some(supply) = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.supply) else { return false };
         supply.open.retain(|(_, at)| cx.now < *at + IDLE);
@@ -111,7 +112,8 @@ impl<P: Peer> Bulk<P> {
         is_open
     }
 
-    /// Fills a frame with spans, and returns whether more are ready. `header` is the length of an empty frame.
+    /// Fills a frame with runs of consecutive parts, and returns whether more are ready. `header` is the length of an
+    /// empty frame.
     pub(in crate::broadcast::bulk) fn write_spans(
         &mut self,
         cx: &mut Cx<'_, P>,

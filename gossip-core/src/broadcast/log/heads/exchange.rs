@@ -21,15 +21,16 @@ const INTERVAL: Duration = Duration::from_secs(30);
 ///
 /// Probes follow a fixed schedule, so without this randomisation some members would never receive a fingerprint.
 const PROBES_PER_DRAW: u32 = 4;
-/// Minimum time between two comparisons of fingerprints, each of which reads all heads.
+/// Minimum time between two comparisons of fingerprints. Computing the local fingerprint scans the whole table of
+/// heads.
 const COMPARISON_PAUSE: Duration = Duration::from_secs(1);
-/// Maximum backoff exponent for requests that do not resolve the difference.
+/// Maximum backoff exponent for repeated requests while the two members' fingerprints keep differing in the same way.
 const MAX_DOUBLINGS: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(crate) struct Exchange {
     announce_at: Instant,
-    /// State of the pseudo-random sequence that selects probes.
+    /// State of the pseudo-random sequence that selects which membership probes carry the fingerprint.
     draw: u32,
     /// Whether this node may answer a request for its heads. It answers at most one request per fingerprint that it
     /// sends.
@@ -37,7 +38,8 @@ pub(crate) struct Exchange {
     compare_at: Instant,
     /// The member to which the last request was sent.
     asked: Option<Identity>,
-    /// The fingerprint difference that caused the last request. `repeats` and `repeat_at` track its backoff.
+    /// The XOR of the two fingerprints that caused the last request. If the same difference recurs, `repeats` and
+    /// `repeat_at` back off further requests.
     difference: u32,
     repeats: u32,
     repeat_at: Instant,
@@ -46,7 +48,7 @@ pub(crate) struct Exchange {
 /// The unsent remainder of a response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Response {
-    /// A bit for each bucket that differs.
+    /// One bit for each hash bucket whose contents differ between the two members.
     buckets: u32,
     /// Index of the next head to send, among the heads in the differing buckets. The index wraps around.
     next: usize,

@@ -53,8 +53,8 @@ impl Head {
         }
     }
 
-    /// Updates the head with the latest message that some source knows of. This node expects to receive the messages
-    /// published since `expected_since`.
+    /// Extends the known range of a publisher's messages to include `message`, which this node received or learned of
+    /// from another member. This node expects to receive the messages published since `expected_since`.
     pub(super) fn add(&mut self, message: Published, quiet_through: u64, expected_since: Millis) {
         self.add_first(message);
         if message.number > self.last.number {

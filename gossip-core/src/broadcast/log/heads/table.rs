@@ -14,7 +14,8 @@ use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::heads::{BUCKETS, Head as WireHead};
 
-/// Number of heads retained for ended generations. Up to twice as many may accumulate between cleanups.
+/// Number of heads retained for publishers that have since left or restarted. Up to twice as many may accumulate
+/// between cleanups.
 const MAX_ENDED: usize = 512;
 /// Upper bound on how much members disagree about a message's age.
 const AGE_TOLERANCE: Millis = 1_000;
@@ -25,7 +26,8 @@ const ARRIVAL_TIME: Millis = 10_000;
 pub(crate) struct Heads {
     pub(super) heads: BTreeMap<Identity, Head>,
     pub(super) capacity: usize,
-    /// Maximum number of members. The heads of members do not count against the capacity.
+    /// Maximum number of cluster members. The table has space for one head per member, in addition to the heads of
+    /// publishers that have left or restarted.
     pub(crate) members: usize,
     /// This member expects all messages published since this time. It is `Millis::MAX` until the member joins.
     pub(super) expected_since: Millis,
@@ -60,7 +62,7 @@ impl Heads {
         self.revision += 1;
     }
 
-    /// Updates the origin's head with a message that was just added to `record`.
+    /// Updates a publisher's first and last sequence numbers with a message that was just added to `record`.
     pub(crate) fn record_message(&mut self, now: Instant, seen: &SeenMessage, record: &Origin) {
         let expected_since = self.expected_since;
         let message = Published { number: seen.number, at: clock(now) - millis(seen.age) };
@@ -82,7 +84,7 @@ impl Heads {
         self.revision += 1;
     }
 
-    /// Merges another member's head.
+    /// Merges another member's view of a publisher's first and last sequence numbers.
     pub(crate) fn merge(&mut self, now: Instant, remote: &WireHead, short_name: u32, record: Option<&Origin>) {
         let expected_since = self.expected_since;
         let last = Published { number: remote.last, at: clock(now).saturating_sub_unsigned(remote.last_age) };
@@ -196,8 +198,8 @@ impl Heads {
         has_new_holes
     }
 
-    /// Evicts the oldest heads of ended generations until their number is within the capacity. A head is kept if it
-    /// still has a loss to report.
+    /// Evicts the oldest heads of publishers that have left or restarted, until their number is within the capacity. A
+    /// head is kept if it still has a loss to report.
     pub(crate) fn forget_oldest(&mut self, has_ended: &dyn Fn(Identity) -> bool) {
         if self.heads.len() <= self.capacity {
             return;
