@@ -22,8 +22,8 @@ pub(super) enum Trust {
     /// The sender is `Recognized`. If key pairs are required, it is also in the member table, which means that its
     /// signature has been verified.
     Admitted,
-    /// The sender is `Admitted` and the packet came from a member's address. Amplification attacks are then not a
-    /// concern, so a response may be longer than the request.
+    /// The sender is `Admitted` and the packet came from a member's address. A response may then be longer than the
+    /// request, because it cannot amplify traffic towards a non-member.
     Member,
 }
 

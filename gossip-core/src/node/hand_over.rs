@@ -99,8 +99,10 @@ impl<P: Peer> Node<P> {
         self.continue_hand_over(now);
     }
 
-    /// Like [`Node::hand_over`], for a node that keeps running. The hand-over retries even if the node has no peers,
-    /// and ends at `deadline` at the latest. Starting to leave before `deadline` does not stop those retries.
+    /// Like [`Node::hand_over`], for a node that keeps running.
+    ///
+    /// The hand-over retries even if the node has no peers, and ends at `deadline` at the latest. Starting to leave
+    /// before `deadline` does not stop those retries.
     #[doc(hidden)]
     pub fn flush(&mut self, now: Instant, deadline: Instant) {
         if !self.membership.accepts_commands() {

@@ -60,8 +60,10 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns the other live members, each with the key that encrypts packets to it, or `None` if they are sent in
-    /// plaintext. During a key rotation, you can remove an old key (any keyring line after the first) from every
-    /// member's keyring once no member uses it.
+    /// plaintext.
+    ///
+    /// Once no member uses a secondary key (any keyring line after the first), you can remove it from every member's
+    /// keyring.
     pub fn keys_in_use(&self) -> impl Iterator<Item = (NodeId, Option<KeyId>)> + '_ {
         let table = &self.shared.table;
         let others = table.rows().skip(1).filter(|row| row.status.is_live()).map(|row| row.member.id);

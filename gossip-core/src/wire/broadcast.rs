@@ -126,9 +126,10 @@ impl<'a> Section<'a> {
 pub struct ShortId(pub u32);
 
 impl ShortId {
-    /// Computes a message's short id. The origin's short name (a 32-bit hash of its identity) is shifted into the upper
-    /// 32 bits, XORed with the sequence number and mixed with the MurmurHash3 finalizer. The id is the lower 32 bits of
-    /// the result.
+    /// Computes a message's short id.
+    ///
+    /// The origin's short name (a 32-bit hash of its identity) is shifted into the upper 32 bits, XORed with the
+    /// sequence number and mixed with the MurmurHash3 finalizer. The id is the lower 32 bits of the result.
     pub fn of(origin: u32, sequence: u64) -> Self {
         let mut mixed = u64::from(origin) << 32 ^ sequence;
         mixed = (mixed ^ mixed >> 33).wrapping_mul(0xff51_afd7_ed55_8ccd);

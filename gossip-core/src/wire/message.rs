@@ -36,7 +36,8 @@ const CLASS: u8 = 0x03;
 const ORDERED: u8 = 0x04;
 /// Flag: the payload is sent separately in parts.
 const IN_PARTS: u8 = 0x08;
-/// Flag: the message has expired, been replaced or been cancelled, and must not be delivered.
+/// Flag: the message must not be delivered, because it has expired, been replaced or been cancelled, or because it only
+/// cancels another message.
 const WITHDRAWN: u8 = 0x10;
 /// Flag combination: the content is omitted.
 const LEFT_OUT: u8 = WITHDRAWN | IN_PARTS;

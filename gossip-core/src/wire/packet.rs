@@ -148,7 +148,7 @@ impl<'a> Packet<'a> {
         Ok(())
     }
 
-    /// Whether the sender accepts frames (packets larger than a datagram) over a stream transport.
+    /// Whether the sender accepts frames (packets that may be larger than a datagram) over a stream transport.
     pub fn takes_frames(&self) -> bool {
         self.takes_frames
     }

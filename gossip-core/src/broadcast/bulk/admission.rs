@@ -1,5 +1,6 @@
-//! Decides how to obtain a large payload once the message that describes it (its *manifest*) arrives. A neighbour
-//! streams or pushes the payload, this node requests it from several members, or the download is deferred.
+//! Decides how to obtain a large payload once the message that describes it (its *manifest*) arrives.
+//!
+//! A neighbour streams or pushes the payload, this node requests it from several members, or the download is deferred.
 
 use super::Bulk;
 use super::backlog::Deferred;

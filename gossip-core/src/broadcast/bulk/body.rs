@@ -130,8 +130,8 @@ impl Body {
     pub(super) fn own(now: Instant, message: Message, manifest: Manifest, payload: Bytes) -> Self {
         let whole = message.with_payload(payload);
         let have = BitSet::full(manifest.parts());
-        // A small payload is pushed whole to the neighbours, so there is no phase in which each part is offered to only
-        // one partner.
+        // Every part of a small payload is pushed to the neighbours, so there is no phase in which each part is offered
+        // to only one partner.
         let open = is_pushed(&manifest);
         Self { content: Content::Complete(whole), have, offered: [0; 2], open, ..Self::wanted(now, message, manifest) }
     }

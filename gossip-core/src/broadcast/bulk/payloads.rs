@@ -157,7 +157,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Starts downloading the older payloads that this node skipped when it joined, and stops skipping any more.
+    /// Starts downloading the payloads that were skipped because they were published before this node started, and
+    /// stops skipping any more.
     #[cold]
     pub(in crate::broadcast) fn fetch_skipped(&mut self, cx: &mut Cx<'_, P>) {
         if self.bulk.skipped.before.take().is_some() {
@@ -167,8 +168,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Returns the messages whose payloads this node skipped when it joined. Messages that have left the history, or
-    /// whose download has since completed or been abandoned, are excluded.
+    /// Returns the messages whose payloads were skipped because they were published before this node started. Messages
+    /// that have left the history, or whose download has since completed or been abandoned, are excluded.
     pub(in crate::broadcast) fn skipped(&self) -> impl Iterator<Item = MessageId> {
         let history = &self.log.history;
         let is_waiting = self.bulk.skipped.before.is_some();

@@ -14,7 +14,7 @@ use crate::time::Instant;
 
 /// Safety margin for `Skipped::before`, because message ages are approximate.
 const AGE_TOLERANCE: Duration = Duration::from_secs(1);
-/// A node skips older payloads only if it knows at least this many other members, so that a copy remains when one of
+/// A node skips older payloads only if at least this many other members are live, so that a copy remains when one of
 /// them departs.
 const MIN_HOLDERS: usize = 2;
 

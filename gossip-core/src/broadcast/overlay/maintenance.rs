@@ -29,8 +29,8 @@ pub(crate) const NO_ROUTE_TIMEOUTS: u32 = 2;
 const FAST_REPAIR_TIME: Duration = Duration::from_secs(2);
 /// How long a node that is attached to the tree searches for more links at the full rate.
 const FAST_SEEK_TIME: Duration = Duration::from_secs(20);
-/// How long a link may be silent before it is checked. A healthy link is never silent for this long, because the root's
-/// periodic refresh of the tree produces traffic on all links.
+/// How long a link may be silent before it is checked. A healthy link is not normally silent for this long, because the
+/// root's periodic refresh of the tree produces traffic on all links.
 const IDLE_CHECK_DELAY: Duration = IDLE_PERIOD.saturating_add(PERIOD);
 
 impl<P: Peer> Broadcast<P> {

@@ -42,8 +42,9 @@ const MAX_DOUBLINGS: u32 = 4;
 const MAX_WAITING: usize = 64;
 /// Maximum size in bytes of a key's metadata.
 const MAX_METADATA: usize = 1 << 16;
-/// With a memory budget, a downloaded key may use at most the store's capacity divided by this number. This includes
-/// the key's ledgers, which hold the counter totals of retired writers.
+/// With a memory budget, a downloaded key may use the store's capacity divided by this number, or enough for one
+/// maximum-size value if that is more. This includes the key's ledgers, which hold the counter totals of retired
+/// writers.
 const LEDGER_SHARE: usize = 4;
 
 /// The active and queued downloads.

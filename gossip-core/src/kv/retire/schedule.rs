@@ -172,8 +172,8 @@ impl<P: Peer> KvState<P> {
 
         let me = self.writer_identity(*cx.me);
         let max_len = cx.config.kv.max_value.min(cx.budget.value);
-        // A new member treats every write in a retirement record as superseded. While capacity allows, therefore
-        // exclude writers with writes that this node cannot prove were superseded.
+        // A new member treats every write in a retirement record as superseded. If this node cannot prove that for one
+        // of a writer's writes, exclude the writer for as long as capacity allows.
         let keeps_doubted =
             !self.is_low_on_writer_slots(cx) && self.context.writers() < referenced + MAX_DOUBTED_WRITERS;
         let mut builder = RecordBuilder::default();
@@ -256,8 +256,8 @@ impl<P: Peer> KvMut<'_, P> {
         self.is_maintenance = false;
     }
 
-    /// Sets a TTL on a retirement record that is no longer needed, or else writes a new record. If the write fails, the
-    /// writers stay active and are still reported in [`Writers`].
+    /// Sets a TTL on the oldest retirement record if the records exceed their limits, or else writes a new record. If
+    /// the write fails, the writers stay active and are still reported in [`Writers`].
     fn write_record(&mut self) -> Option<()> {
         let surplus = self.state.surplus_record(&self.cx);
         let options = WriteOptions { expires: surplus.is_some().then_some(HORIZON), expect: None };

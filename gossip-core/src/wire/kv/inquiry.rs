@@ -44,7 +44,7 @@ pub enum Inquiry<'a> {
         keys: List<'a, KeyHeads<'a>>,
     },
     /// Kind 4: the response to `AskHeads`. It lists each key for which the responder has merged all the writes in the
-    /// request, or holds at most a plain value.
+    /// request, or holds nothing, only a plain value or only expired content.
     Heads {
         /// The request id (4 bytes).
         number: u32,
