@@ -172,7 +172,9 @@ pub enum Event<P> {
     /// member table and the key-value store are still up to date. [`crate::Config::max_events`] lists the kinds.
     Lagged(u64),
     /// This node has stopped applying backpressure for a slow member or one of its consumers, which is now missing
-    /// broadcast messages. The event is not repeated until that member has missed none for five minutes.
+    /// broadcast messages.
+    ///
+    /// The event is not repeated until that member has missed none for five minutes.
     /// [`crate::broadcast::Broadcasts::laggards`] reports how many messages it has missed.
     #[cfg(feature = "broadcast")]
     LeftBehind(NodeId),

@@ -281,8 +281,10 @@ pub struct Queues {
     pub members: Fill,
     /// Members with an update waiting to be gossiped. Each member is queued at most once.
     pub updates: Fill,
-    /// Queued membership datagrams. At the limit, the newest of those with the lowest priority is dropped, so a new
-    /// datagram evicts a less urgent one if there is any. Drops are counted in [`Stats::dropped_intents`].
+    /// Queued membership datagrams.
+    ///
+    /// At the limit, the newest of those with the lowest priority is dropped, so a new datagram evicts a less urgent
+    /// one if there is any. Drops are counted in [`Stats::dropped_intents`].
     pub intents: Fill,
     /// Tombstones of members that are down or have left. At the limit, those superseded by newer records are removed.
     pub graves: Fill,
@@ -297,8 +299,10 @@ pub struct BroadcastQueues {
     /// Messages of one class queued for one neighbour. At half the limit, the application's messages are rejected. At
     /// the limit, other members' messages are not pushed, and are counted in [`Stats::broadcast_outbox_full`].
     pub outbox: Fill,
-    /// Queued broadcast datagrams. At the limit, the newest of those with the lowest priority is dropped, so a new
-    /// datagram evicts a less urgent one if there is any. Drops are counted in [`Stats::dropped_intents`].
+    /// Queued broadcast datagrams.
+    ///
+    /// At the limit, the newest of those with the lowest priority is dropped, so a new datagram evicts a less urgent
+    /// one if there is any. Drops are counted in [`Stats::dropped_intents`].
     pub intents: Fill,
     /// Messages that await acknowledgements. At the limit the node stops waiting for the oldest.
     pub flights: Fill,

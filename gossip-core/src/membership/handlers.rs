@@ -30,7 +30,8 @@ use crate::wire::{Writer, tag};
 
 /// Number of random members sent to a joiner instead of the member table when table transfers are being rate-limited.
 const MEMBERS_SENT_WHEN_BUSY: usize = 8;
-/// A joiner receives the whole member table from its contact if the cluster has at most this many live members.
+/// A joiner receives the whole member table from its contact if the cluster has at most this many live members, unless
+/// table transfers are being rate-limited.
 const MAX_SMALL_TABLE_SIZE: u64 = 64;
 
 impl<P: Peer> Membership<P> {
@@ -246,7 +247,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles WHO_ARE_YOU, which means that the sender cannot resolve this node's short name (a 4-byte hash of its
+    /// Handles `WHO_ARE_YOU`, which means that the sender cannot resolve this node's short name (a 4-byte hash of its
     /// identity). Later packets to it carry the full identity.
     pub(super) fn handle_who_are_you(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if let Some(index) = cx.table.find_addr(from.addr) {

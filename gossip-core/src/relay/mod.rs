@@ -93,8 +93,8 @@ pub(crate) struct Relay<P> {
     nat: Nat<P>,
     /// The addresses that are joining over the stream lane, with their expiry times.
     joining: Vec<(P, Sender, Instant)>,
-    /// The sender of the most recent stream frame that belonged to a join or came from a member behind NAT. The
-    /// transport should keep its inbound connection, even if the address is not a member's.
+    /// The sender of the most recent stream frame that belonged to a join or an access control exchange, or came from a
+    /// member behind NAT. The transport should keep its inbound connection, even if the address is not a member's.
     guest: Option<P>,
     /// The total rate limit for relayed traffic, in bytes per second.
     limit: u64,

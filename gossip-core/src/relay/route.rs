@@ -216,7 +216,9 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Chooses another member to ask for the missing profile of the member `row`, or returns `None` to ask `row`
-    /// itself. Asking `row` may be impossible, because the relays that reach it are listed in the missing profile.
+    /// itself.
+    ///
+    /// Asking `row` may be impossible, because the relays that reach it are listed in the missing profile.
     pub(crate) fn profile_source(&self, cx: &mut Cx<'_, P>, row: MemberIndex) -> Option<MemberIndex> {
         let table = &*cx.table;
         let is_known = |row| {

@@ -27,8 +27,11 @@ pub(crate) enum Proof {
     /// Like `Fresh`, and only the claimed sender could have produced the packet.
     #[cfg(feature = "identities")]
     Own,
-    /// The packet was encrypted with the cluster key, so any member could have produced it, even though its claimed
-    /// sender has a key pair. Apart from its signed content, very little of the packet is trusted.
+    /// The packet is not trusted to come from its claimed sender, so apart from its signed content, very little of it
+    /// is used.
+    ///
+    /// Usually the sender has a key pair but the packet was encrypted with the cluster key, so any member could have
+    /// produced it. This also applies to a sender that has yet to present a required signature or certificate.
     #[cfg(feature = "identities")]
     Shared,
     /// A member produced the packet, but possibly long ago or for another node. It may only trigger a response.

@@ -132,8 +132,8 @@ impl<P: Peer> Membership<P> {
     /// unanswered, accepts the report instead.
     fn verify_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) {
         let Some(check) = self.checks.get(cx.table, index) else { return };
-        // Failure reports are verified without indirect probes, so they need more direct pings, especially on a lossy
-        // network.
+        // Failure and leave reports are verified without indirect probes, so they need more direct pings, especially on
+        // a lossy network.
         let max_pings = DIRECT_PINGS + timing::conclusive_pings(cx) / 4;
         // The pings are sent in a burst, and only the last one gets a full timeout.
         let timeout = match max_pings.saturating_sub(check.pings_sent) {

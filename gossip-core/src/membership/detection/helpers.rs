@@ -33,8 +33,8 @@ const MIN_REPLIES: usize = 2;
 const ROUNDS_BEFORE_ABSTENTION: u8 = 3;
 /// Minimum number of rounds of indirect probes in a cluster that uses relays, to allow time for finding a relay.
 const MIN_ROUNDS_WITH_RELAYS: u8 = 2;
-/// Minimum number of rounds of indirect probes in a cluster that uses relays, while this node is still fetching the
-/// member profiles that list those relays.
+/// Minimum number of rounds of indirect probes in a cluster that uses relays, while this node is still fetching member
+/// profiles, which may list the relay that it needs.
 const MIN_ROUNDS_WITHOUT_PROFILES: u8 = 6;
 /// The duration of a relay search, in ack timeouts. The search sends its last probes after two timeouts, and their
 /// responses take two more.

@@ -208,8 +208,8 @@ impl<P: Peer> Membership<P> {
             check.claim = Some(claimed);
             cx.stats.claims += 1;
             self.expedite_check(cx, index);
-            // Forward the failure report before verifying it, unless many recent reports were false or this node may be
-            // partitioned. Receivers discard it if the member responds to them.
+            // Forward the failure or leave report before verifying it, unless many recent reports were false or this
+            // node may be partitioned. Receivers discard it if the member responds to them.
             if !self.false_verdicts.are_frequent(cx.now) && !self.is_in_minority(cx.table) {
                 self.queue_update(cx, index);
             }

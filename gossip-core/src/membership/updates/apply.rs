@@ -115,7 +115,7 @@ impl<P: Peer> Membership<P> {
             // others had accepted.
             cx.table.state_mut(index).health_mut().refutations.record(cx.now);
         }
-        // A newer record supersedes a failure report that is still being verified.
+        // A newer record supersedes a failure or leave report that is still being verified.
         let answered = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
         if before != status || !same_life || answered {
             self.checks.close(cx.table, index);

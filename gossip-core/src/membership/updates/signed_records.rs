@@ -288,8 +288,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Signs the declaration that a member is down with this node's key before it is applied, unless another member has
-    /// already signed it.
+    /// Uses this node's key to sign the declaration that a member is down or has left before it is applied, unless
+    /// another member has already signed it.
     pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) -> PendingClaim {
         let Some(signer) = &mut self.signing.0 else { return claimed };
         let own = signer.sign_verdict(cx, index, claimed.claim);

@@ -137,7 +137,7 @@ impl Signing {
         self.row(index).is_none_or(|row| row.claimed.is_some())
     }
 
-    /// Writes the signatures of a row's record, including that of the failure report that is being verified.
+    /// Writes the signatures of a row's record, including that of the failure or leave report that is being verified.
     pub(super) fn attach_claim(&self, index: MemberIndex, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
         self.write(packet, || {
             self.row(index).map(|row| Signatures { verdict: row.claimed.map(|(_, verdict)| verdict), ..row.record })
@@ -296,7 +296,7 @@ impl Signer {
         }
     }
 
-    /// Stores the signature of a failure report that is about to be verified with pings.
+    /// Stores the signature of a failure or leave report that is about to be verified with pings.
     pub(super) fn store_claim(&mut self, index: MemberIndex, claimed: Option<(Claim, Signature)>) {
         if let Some(Some(row)) = self.rows.get_mut(index.number()) {
             row.claimed = claimed;
@@ -309,8 +309,8 @@ impl Signer {
         }
     }
 
-    /// Signs a failure declaration that is about to be applied, unless its author has already signed it. Returns
-    /// whether this node signed it.
+    /// Signs a declaration that a member is down or has left before it is applied, unless its author has already signed
+    /// it. Returns whether this node signed it.
     pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, impl Peer>, index: MemberIndex, claim: Claim) -> bool {
         let Some(Some(row)) = self.rows.get_mut(index.number()) else { return false };
         let given = row.claimed.take().filter(|(signed, _)| *signed == claim).map(|(_, verdict)| verdict);

@@ -210,8 +210,10 @@ impl<P: Peer> Relay<P> {
         self.nat.moved_from = None;
     }
 
-    /// Returns the body of the VIA section, which tells a packet's receiver how to reach this node behind NAT. It is
-    /// the short name of the best live relay, or 0 if there is none. Returns `None` if this node is not behind NAT.
+    /// Returns the body of the VIA section, which tells a packet's receiver how to reach this node behind NAT.
+    ///
+    /// It is the short name of the best live relay, or 0 if there is none. Returns `None` if this node is not behind
+    /// NAT.
     pub(crate) fn via(&self, table: &Table<P>) -> Option<u32> {
         let first = || self.nat.best().find(|relay| table.live_row(*relay).is_some());
         self.nat.is_behind_nat.then(|| first().map_or(0, |relay| table.row(relay).short()))
