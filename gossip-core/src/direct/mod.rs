@@ -106,7 +106,7 @@ impl<P: Peer> DirectState<P> {
         self.inbox.close(port);
     }
 
-    /// Sets how many more messages the application accepts at a port.
+    /// Sets how many more messages the application can accept on a port.
     pub(crate) fn set_room(&mut self, port: u8, room: usize) {
         self.inbox.set_room(port, room);
     }

@@ -83,8 +83,8 @@ impl Pending {
     }
 }
 
-/// Returns the retransmission timeout for an ack that is due within `expected`. The timeout doubles with each previous
-/// transmission, and `earlier` is the number of those transmissions.
+/// Returns the retransmission timeout for an ack that is due within `expected`. The timeout doubles for each of the
+/// `earlier` transmissions of the message.
 ///
 /// The lower bound allows for a delayed ack. The upper bound leaves time for a retransmission, whatever the measured
 /// RTT.

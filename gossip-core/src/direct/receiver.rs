@@ -329,8 +329,8 @@ impl Receiver {
         }
     }
 
-    /// Handles the ack of a later transmission on `lane`, by marking the earlier ones among the first `count` messages
-    /// as overtaken. They are declared lost unless their own acks arrive within a grace period.
+    /// Handles an ack on `lane`. Among the first `count` messages, those that were sent on that lane before the acked
+    /// transmission are marked as overtaken. They are declared lost unless their own acks arrive within a grace period.
     fn overtake<P: Peer>(&mut self, cx: &Cx<'_, P>, lane: Lane, order: u64, count: usize) {
         for at in 0..count {
             let is_earlier = |it: &Pending| it.lane == lane && it.order < order && matches!(it.stage, Stage::Sent(_));

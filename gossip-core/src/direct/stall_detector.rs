@@ -22,7 +22,7 @@ pub(super) struct StallDetector {
     since: Instant,
     ahead: Duration,
     pub(super) stalls_at: Instant,
-    /// When the stall is reported next.
+    /// When to report the stall next.
     report_at: Instant,
     ping_at: Instant,
     pings: u8,

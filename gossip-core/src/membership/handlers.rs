@@ -28,7 +28,8 @@ use crate::wire::membership::Section;
 use crate::wire::membership::{Claim, Join, Ping, PingReply, Probe, Welcome};
 use crate::wire::{Writer, tag};
 
-/// Number of random members sent to a joiner instead of the member table when table transfers are being rate-limited.
+/// Number of random members that a joiner receives instead of the full member table while table transfers are being
+/// rate-limited.
 const MEMBERS_SENT_WHEN_BUSY: usize = 8;
 /// A joiner receives the whole member table from its contact if the cluster has at most this many live members, unless
 /// table transfers are being rate-limited.
@@ -46,7 +47,8 @@ impl<P: Peer> Membership<P> {
     fn answer_ping(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, ping: Ping) {
         if !self.answer_ping_if_leaving(cx, from) && !self.pinged_by_namesake(cx, from) {
             let with_coordinate = from.is_known() && self.coordinates.is_due_in_ack(ping);
-            // The ack takes the same transport as the ping, datagram or stream, because the other one may not work.
+            // Send the ack over the same transport as the ping (datagram or stream), because the other one may not
+            // work.
             let lane = if from.is_known() { from.lane } else { Lane::Datagram };
             let to = Target { lane, ..Target::answer(from) };
             self.intents.push(cx.stats, to, Intent::Ack { number: ping.probe.number, with_coordinate });
@@ -179,8 +181,8 @@ impl<P: Peer> Membership<P> {
         let can_recheck = from.is_known() && from.lane == Lane::Datagram && cx.table.row(index).member == from.sender;
         let is_outdated = applied == Applied::Older && (!can_recheck || self.may_correct(cx, from, index));
         if is_outdated || has_other_address {
-            // The table has the joiner as down, with a later generation, or at another address. Send it that record, so
-            // that it can publish a newer one.
+            // The table lists the joiner as down, with a later generation, or at another address. Send it that record,
+            // so that it can publish a newer one.
             self.intents.push(cx.stats, to.clone(), Intent::Records(SmallVec::from_slice(&[index])));
         }
 
@@ -264,8 +266,8 @@ impl<P: Peer> Membership<P> {
 
     /// Compares the sender's table fingerprint with the local one, and schedules anti-entropy if they differ.
     ///
-    /// An unknown sender is recorded so that this node can join it later, and a sender that is considered down is told
-    /// so.
+    /// An unknown sender is recorded so that this node can join it later. If this node considers the sender down, it
+    /// notifies the sender.
     fn compare_tables(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
         let has_room = cx.table.live().len() < cx.config.membership.max_members;
         let is_new = from.row.map_or(has_room, |index| cx.table.row(index).member.generation < from.sender.generation);

@@ -133,7 +133,7 @@ pub(crate) struct Membership<P> {
     repair: Repair<P>,
     profiles: Profiles,
     signing: Signing,
-    /// Members that are down or have left, with the time at which each expires from the table.
+    /// Members that are down or have left, each with the time at which it is removed from the table.
     tombstones: VecDeque<(Instant, Tombstone)>,
     tombstones_peak: usize,
     /// Whether this node is running, is leaving, or has left.

@@ -13,7 +13,8 @@ use super::round_trip::TIMER_GRANULARITY;
 const ASSUMED_RATE: u32 = 25_000;
 /// Lower bound on the estimated rate, even after an outage (64 kbit/s).
 const LOWEST_RATE: u32 = 8000;
-/// Smaller transfers are dominated by the RTT, and say little about throughput.
+/// Minimum transfer size for a rate sample. Smaller transfers are dominated by the RTT, and say little about
+/// throughput.
 const MIN_SAMPLE_BYTES: usize = 4000;
 /// Time for TCP to recover a segment that is lost twice. Linux retransmits after 200 and 600 ms.
 const REPAIR_TIME: Duration = Duration::from_millis(600);
@@ -37,8 +38,8 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
-    /// Records that `bytes` were delivered in `took`. The sender may have been application-limited, so a low sample
-    /// gets only half weight, and is ignored if the transfer was brief.
+    /// Records a transfer of `bytes` whose duration was `took`. The sender may have been application-limited, so a low
+    /// sample gets only half weight, and is ignored if the transfer was brief.
     #[cfg_attr(not(any(feature = "direct", feature = "kv")), allow(dead_code, reason = "broadcast measures no rate"))]
     pub(crate) fn sample(&mut self, bytes: usize, took: Duration) {
         if bytes < MIN_SAMPLE_BYTES {

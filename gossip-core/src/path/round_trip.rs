@@ -62,9 +62,9 @@ impl RoundTrip {
         Self { smoothed: PackedDuration::new(rtt), variation: PackedDuration::new(rtt.div_ceil(2)) }
     }
 
-    /// Fills in an unknown variation. It takes the variation of `typical`, the estimate for a typical path of this
-    /// node, but at least a sixteenth of the RTT. The RFC's initial variation of half the RTT would give a timeout of
-    /// three round trips, which is usually too long.
+    /// If the variation is unknown, copies it from `typical`, the estimate for a typical path, with a minimum of a
+    /// sixteenth of the RTT. The RFC's initial variation of half the RTT would give a timeout of three round trips,
+    /// which is usually too long.
     pub(crate) fn with_default_variation(self, typical: Self) -> Self {
         if self.variation.units() > 0 {
             return self;

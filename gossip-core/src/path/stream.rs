@@ -49,7 +49,7 @@ pub(crate) struct Stream {
     /// Whether a frame has been acknowledged and none has timed out since.
     #[cfg(feature = "direct")]
     has_worked: bool,
-    /// When the frames in flight count as stalled, if there are any.
+    /// The time at which the frames in flight count as stalled, or `None` if no frames are in flight.
     #[cfg(feature = "direct")]
     stalls_at: Option<Instant>,
     /// Estimated arrival time of the key-value store's frames, which are not acknowledged.

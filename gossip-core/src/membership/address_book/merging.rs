@@ -19,15 +19,15 @@ pub(crate) enum Merge {
 }
 
 impl<P: Peer> AddressBook<P> {
-    /// Returns the merge policy that any join request to this address gets at least. A contact at which no member has
-    /// been seen yet may always merge its cluster with this one.
+    /// Returns the minimum merge policy for a join request to this address. It is `Always` for a contact (seed node) at
+    /// which no member has been seen yet, and `Never` otherwise.
     pub(in crate::membership) fn min_merge(&self, addr: &P) -> Merge {
         let is_new_contact = self.get(addr).is_some_and(|entry| entry.is_named() && entry.state == State::Unseen);
         if is_new_contact { Merge::Always } else { Merge::Never }
     }
 
-    /// Returns whether retrying a missing contact (seed node) may merge its cluster with this one: always, or only if
-    /// the responder is a known member.
+    /// Returns the merge policy for retrying a missing contact (seed node). The two clusters may merge either
+    /// unconditionally, or only if the responder is a known member.
     pub(super) fn merge_for_contact(&self, entry: &Entry, is_alone: bool) -> Merge {
         if is_alone || self.has_keyring && entry.source.is_name() { Merge::Always } else { Merge::IfKnown }
     }

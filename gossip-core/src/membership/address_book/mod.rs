@@ -72,7 +72,7 @@ impl<P: Peer> AddressBook<P> {
         self.plan(cx);
     }
 
-    /// Removes an address to which no DNS name resolves any longer. Returns false if the address is kept because it was
+    /// Removes an address that no DNS name resolves to any more. Returns false if the address is kept because it was
     /// also passed to `join`.
     pub(crate) fn remove_name(&mut self, addr: &P) -> bool {
         match self.entries.get_mut(addr) {

@@ -15,10 +15,10 @@ use crate::protocol::{Cx, Target};
 use crate::time::{Instant, earliest};
 use crate::wire::membership::Ping;
 
-/// The retry delay for a contact is the time for which it has been missing, divided by this value.
+/// The retry delay for a contact is the time since it went missing, divided by this value.
 const RETRY_DELAY_DIVISOR: u32 = 16;
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
-/// How long after a contact (seed node) leaves it is retried more often than `membership.reconnect_interval`.
+/// For this long after a contact (seed node) leaves, it is retried more often than `membership.reconnect_interval`.
 ///
 /// The contact may restart without its state, in which case it forms a separate cluster until another member contacts
 /// it.
@@ -141,7 +141,7 @@ impl<P: Peer> Membership<P> {
         self.retry_contact(cx, true, &|entry| entry.source != AddressSource::Snapshot);
     }
 
-    /// Sends a join request to one contact (seed node): of those that are due for a retry, the least recently tried.
+    /// Sends a join request to the least recently tried contact (seed node) that is due for a retry.
     fn retry_contact(&mut self, cx: &mut Cx<'_, P>, is_alone: bool, is_due: &dyn Fn(&Entry) -> bool) {
         let book = &mut self.address_book;
         let due = book.entries.iter_mut().filter(|(_, entry)| is_due(entry));

@@ -152,9 +152,8 @@ impl<P: Peer> Membership<P> {
         check.claim.is_some() || check.pings_sent > 1
     }
 
-    /// Piggybacks a claim that a member is down or has left on a packet to that member, so that the member can refute
-    /// the claim. This happens only between the check's first and second ping, and not while many recent claims have
-    /// been false.
+    /// Adds the report that a member is down or has left to a packet for that member, so that the member can refute it.
+    /// The report is added only between the probe's first and second pings, and never while false reports are frequent.
     pub(crate) fn write_claim_against(
         &self,
         now: Instant,
@@ -237,7 +236,8 @@ impl<P: Peer> Membership<P> {
     ) -> bool {
         let Some(index) = from.row else { return false };
         let check = self.checks.get(cx.table, index);
-        // An ack from another generation of the member counts only to disprove a claim that it is down or has left.
+        // An ack from another generation of the member counts only if this node is verifying a report that the member
+        // is down or has left.
         let check = check.filter(|check| check.member == from.sender || check.claim.is_some());
         let rtt = check.and_then(|check| check.round_trip(cx.now, number));
         let (Some(check), Some(rtt)) = (check, rtt) else { return self.on_late_ack(cx, from, index, number) };
@@ -287,8 +287,8 @@ impl<P: Peer> Membership<P> {
     fn on_rtt_sample(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) {
         let has_caught_up = cx.table.record_rtt(cx.now, index, rtt);
         if has_caught_up {
-            // This node had been reading all packets late, which inflated the timeouts of in-flight probes. Shorten
-            // them.
+            // This node has just recovered from a period of reading all packets late. Shorten the timeouts of in-flight
+            // probes, which that lag inflated.
             let deadline = cx.now + cx.table.typical_response_timeout() + cx.config.membership.probe_timeout;
             for check in self.checks.iter_mut() {
                 check.deadline = check.deadline.min(deadline);

@@ -26,15 +26,15 @@ use crate::wire::membership::{PingReply, PingRequest};
 /// Number of replies from helpers (the members asked to ping the target) that are required before a member is reported
 /// as suspect. They may come from the same helper in different rounds.
 const MIN_REPLIES: usize = 2;
-/// Number of rounds of indirect probes with too few replies after which this node assumes that it may be isolated, and
+/// After this many rounds of indirect probes with too few replies, this node assumes that it may be isolated and
 /// *abstains* from reporting the target.
 ///
 /// With a slow event loop, it abstains after the first round.
 const ROUNDS_BEFORE_ABSTENTION: u8 = 3;
 /// Minimum number of rounds of indirect probes in a cluster that uses relays, to allow time for finding a relay.
 const MIN_ROUNDS_WITH_RELAYS: u8 = 2;
-/// Minimum number of rounds of indirect probes in a cluster that uses relays, while this node is still fetching member
-/// profiles, which may list the relay that it needs.
+/// Replaces `MIN_ROUNDS_WITH_RELAYS` while this node is still fetching member profiles, because one of them may list
+/// the relay that it needs.
 const MIN_ROUNDS_WITHOUT_PROFILES: u8 = 6;
 /// The duration of a relay search, in ack timeouts. The search sends its last probes after two timeouts, and their
 /// responses take two more.

@@ -14,9 +14,8 @@ use crate::time::Instant;
 /// Minimum number of missing members for a partition, unless this node has lost all its peers. Fewer are treated as
 /// individual crashes, whatever the cluster size. This is also the smallest cluster that reports partitions.
 const MIN_MISSING: usize = 3;
-/// A partition is reported when the missing members make up at least 1/N of the known members, where N is this value. A
-/// quarter corresponds to one of four availability zones, and is more than a rack failure or a rolling replacement
-/// affects.
+/// A partition is reported when at least one in this many known members is missing. A quarter corresponds to one of
+/// four availability zones, and a rack failure or a rolling replacement affects fewer members than that.
 const MIN_MISSING_DIVISOR: usize = 4;
 /// A partition is reported again when the counts have changed by at least 1/N of the known members, where N is this
 /// value.

@@ -31,14 +31,14 @@ use crate::wire::membership::Suspicion;
 /// Number of pings sent to a suspect at the fast rate of four per probe interval. After that, the suspect is pinged
 /// once per interval.
 const MAX_FAST_PINGS: u8 = 24;
-/// A node that declares a member down without confirmations first waits longer for each member that could have
-/// confirmed, counting at most this many members. The more members are unresponsive at the same time, the more likely
-/// it is that this node is at fault.
+/// Before a node declares a member down without confirmations, it extends the timeout once for each member that could
+/// have confirmed, up to this many times. The more members are unresponsive at the same time, the more likely it is
+/// that this node is at fault.
 const MAX_CONFIRMERS: usize = 5;
 /// Replaces [`MAX_CONFIRMERS`] if another member has also reported the suspect.
 const MAX_CONFIRMERS_IF_SECONDED: u32 = 2;
 
-/// How recent the evidence is that a member is alive.
+/// The freshness of the evidence that a member is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Evidence {
     /// The member has just responded. Other members that suspect it are notified.
@@ -226,7 +226,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Marks a member as down or left, as another member has claimed.
+    /// Accepts another member's report that a member is down or has left, and applies it to the table.
     pub(in crate::membership) fn accept_claim(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -261,8 +261,8 @@ impl<P: Peer> Membership<P> {
 
         let member = check.member;
         let accusations = check.accusations.take();
-        // Keep waiting for the direct ack. If a path probe or a helper showed first that the member is alive, that ack
-        // is the only way to measure how slow the member is.
+        // Keep waiting for the direct ack. If a path probe or an indirect ping succeeded first, that ack is the only
+        // way to measure how slow the member is.
         if check.stage != Stage::Direct {
             self.checks.await_late_acks(cx.now, check);
         }

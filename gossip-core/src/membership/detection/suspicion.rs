@@ -17,8 +17,8 @@ use crate::time::Instant;
 
 /// Maximum number of accusers tracked per suspect.
 const MAX_ACCUSERS: usize = 16;
-/// Number of spare observers (the next members in the ranking) that are also asked to confirm a suspicion, after each
-/// round with too few confirmations.
+/// Number of spare observers (the next members in the ranking) that are added for each round with too few
+/// confirmations, starting with the second.
 const SPARES_PER_ROUND: usize = 3;
 
 /// A member that got no ack from the suspect.

@@ -27,7 +27,7 @@ pub(in crate::membership) struct Cluster {
     received: Option<(Identity, ClusterSection)>,
     /// The most recently rejected joiner.
     refused: Option<NodeId>,
-    /// Whether this node's address, as a contact last observed it, differed from the address that this node advertises.
+    /// Whether the last address that a contact observed for this node differs from the advertised address.
     seen: bool,
     /// Whether the cluster id was restored from a previous generation.
     resumed: bool,

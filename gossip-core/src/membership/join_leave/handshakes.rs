@@ -142,7 +142,7 @@ impl<P: Clone + Eq> Handshakes<P> {
         None
     }
 
-    /// Returns the next address that is due for a JOIN, and the cookie to send, or 0.
+    /// Returns the next address that is due for a JOIN, and the cookie to send (0 if there is none).
     pub(in crate::membership) fn poll_turn(&mut self, now: Instant, config: &MembershipConfig) -> Option<(P, u64)> {
         self.turn_at.take_if(|at| *at <= now)?;
         let count = self.open.len();

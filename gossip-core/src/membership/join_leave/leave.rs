@@ -15,8 +15,8 @@ use crate::time::Instant;
 
 /// Maximum number of members that are notified directly of a forced leave.
 const FORCED_LEAVE_FANOUT: usize = 64;
-/// Number of members to which each attempt sends this node's leave announcement. It is high because most of them may be
-/// down or leaving too.
+/// Number of members that are sent this node's leave announcement in each attempt. It is high because most of them may
+/// be down or leaving too.
 const GOODBYE_FANOUT: usize = 16;
 
 /// This node's progress from running to having left the cluster.
@@ -29,15 +29,16 @@ pub(in crate::membership) enum Phase {
         until: Instant,
         next: Instant,
     },
-    /// The leave announcement is being gossiped, at the latest until `until`. This node keeps responding to pings at
-    /// least until `asked`.
+    /// The leave announcement is being gossiped, and `until` is the deadline. This node keeps responding to pings at
+    /// least until the time in `asked`.
     Leaving {
         until: Instant,
         asked: Instant,
         /// `None` once a member has acknowledged the announcement.
         goodbye: Option<Goodbye>,
     },
-    /// This node has lost an id conflict. It initiates no more traffic, but keeps responding until `until`.
+    /// This node has lost an id conflict. It initiates no more traffic, but keeps responding until the deadline
+    /// `until`.
     Yielding {
         until: Instant,
     },
@@ -109,9 +110,9 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Announces that a member that is down has left. The record keeps the incarnation in which the member failed, so
-    /// that the member can return with a higher one. Calling this again repeats the announcement for members that
-    /// missed it, because anti-entropy covers only live members.
+    /// Announces that a failed member has left. The record keeps the incarnation in which the member failed, so that
+    /// the member can return with a higher one. Calling this again repeats the announcement for members that missed it,
+    /// because anti-entropy covers only live members.
     pub(crate) fn force_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
         if !self.accepts_commands() {
             return Err(CommandError::Leaving);

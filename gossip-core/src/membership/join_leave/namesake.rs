@@ -100,8 +100,8 @@ impl<P: Peer> Namesakes<P> {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Handles a record with this node's id that may come from another node using the same id. Returns true if this
-    /// node must wait for the result of a conflict probe before it refutes the record.
+    /// Handles a record that has this node's id but may describe another node. Returns true if this node must wait for
+    /// the result of a conflict probe before it refutes the record.
     pub(in crate::membership) fn check_id_conflict(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
         let mine = cx.table.row(ME);
         let later = (record.member.generation, record.incarnation) >= (cx.me.generation, mine.incarnation);

@@ -25,7 +25,7 @@ const MAX_RELIABLE_ERROR: u8 = 64;
 /// by this value, which is the inverse of Vivaldi's c_c (§2.5). The step is larger than in the paper, because the
 /// round-trip times are already smoothed.
 const STEP_DIVISOR: i64 = 2;
-/// Divides the step by which a sample moves the error estimate. It is the inverse of the constant `c_e` in Vivaldi.
+/// Limits how far one sample moves the error estimate. It is the inverse of the constant `c_e` in Vivaldi.
 const ERROR_DIVISOR: i64 = 4;
 /// A sample's deviation is clamped to this many nanoseconds, so it moves the coordinate by at most half as much.
 const MAX_DEVIATION: i64 = 50_000_000;

@@ -55,8 +55,8 @@ impl<P: Peer> Table<P> {
         self.paths.typical.jitter()
     }
 
-    /// Returns the best estimate for the path to a member: from measurements, from reliable coordinates, or else that
-    /// of a typical path.
+    /// Returns the best estimate for the path to a member. Measurements are preferred, then reliable coordinates, and
+    /// then the estimate for a typical path.
     fn path(&self, index: MemberIndex) -> RoundTrip {
         self.path_like(index, self.paths.typical.round_trip())
     }
@@ -89,9 +89,11 @@ impl<P: Peer> Table<P> {
         self.state(index).health().map_or(Duration::ZERO, |health| health.ack_delay.timeout(now))
     }
 
-    /// Like [`Self::response_timeout`], but for a member that has been reported down. If the path has no estimate of
-    /// its own, this assumes the latency of the faster members. A false positive is corrected quickly, whereas a long
-    /// timeout would delay the detection of every real failure.
+    /// Like [`Self::response_timeout`], but for a member that has been reported down.
+    ///
+    /// If the path has no estimate of its own, this uses the round-trip time of the faster half of the members, so the
+    /// timeout may be too short for a slow member. A false positive is corrected quickly, whereas a long timeout would
+    /// delay the detection of every real failure.
     pub(super) fn timeout_for_reported(&self, index: MemberIndex) -> Duration {
         self.path_like(index, self.paths.typical.prompt_round_trip()).timeout()
     }

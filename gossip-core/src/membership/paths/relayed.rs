@@ -49,8 +49,8 @@ impl<P: Peer> Membership<P> {
         self.confirm_alive(cx, index, Evidence::Fresh);
     }
 
-    /// Whether a join request should be encrypted for any generation at the address, because a restarted member cannot
-    /// decrypt packets addressed to its previous generation.
+    /// Whether to encrypt a join request so that any generation of the contact can read it. A member that has restarted
+    /// cannot decrypt packets addressed to its previous generation.
     pub(crate) fn joins_any_generation(&self, table: &Table<P>, contact: &P) -> bool {
         table.paths.connectivity.lacks_datagrams()
             || self.joining.peer_status == PeerStatus::Isolated

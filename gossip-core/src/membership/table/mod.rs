@@ -42,7 +42,7 @@ pub(crate) struct Table<P> {
     states: Vec<MemberState>,
     free: Vec<u32>,
     by_id: HashTable<u32>,
-    /// Contains only live members, because addresses can be reused.
+    /// The index by address. It contains only live members, because addresses can be reused.
     by_addr: HashTable<u32>,
     by_short: HashTable<u32>,
     live: Vec<u32>,
@@ -409,7 +409,7 @@ impl<P: Peer> Table<P> {
         self.row(index).position
     }
 
-    /// Counts the members that are down and were marked down at or after `since`.
+    /// Counts the members that were marked down at or after `since` and are still down.
     pub(super) fn count_down_since(&self, since: Instant) -> usize {
         let fell = |at: &&u32| self.state(MemberIndex(**at)).verdict().is_some_and(|verdict| verdict.at >= since);
         self.down.iter().filter(fell).count()

@@ -153,8 +153,8 @@ impl<P: Peer> Membership<P> {
         if !self.signing.withdraw_verdict(index) {
             return;
         }
-        // If other members could not reach the member either, it may have been at fault itself, so count the outage
-        // towards its flapping history.
+        // If others could not reach this member either, the fault was possibly its own, so count the outage towards its
+        // flapping history.
         let was_confirmed = cx.table.state(index).verdict().is_some_and(|verdict| verdict.confirmed != [cx.me.id]);
         if was_confirmed {
             cx.table.state_mut(index).health_mut().refutations.record(cx.now);
@@ -176,8 +176,8 @@ impl<P: Peer> Membership<P> {
 
     /// Starts verifying a claim that a live member failed or left, subject to a rate limit.
     ///
-    /// A failure report counts against the limit of the member that issued it, and a report of a departure against the
-    /// limit of the member that supposedly left.
+    /// A failure report counts against the rate limit of the member that issued it. A leave report counts against that
+    /// of the member that supposedly left.
     pub(super) fn check_claim(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -321,8 +321,7 @@ impl<P: Peer> Membership<P> {
         true
     }
 
-    /// Handles a record about this node. A record that is wrong about this node is refuted with a higher incarnation
-    /// (SWIM §4.2).
+    /// Handles a record about this node. An incorrect record is refuted with a higher incarnation (SWIM §4.2).
     pub(super) fn apply_to_me(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> Applied {
         if self.has_yielded() || record.claim == Claim::Alive && self.check_id_conflict(cx, record) {
             return Applied::Known;

@@ -14,8 +14,8 @@ use crate::protocol::{Cx, Source, Target};
 use crate::wire::membership::{Claim, Record};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Number of full transmissions of an ordinary update, after which it is announced with short notices from which
-/// members can request it. Failures, departures and recoveries get more full transmissions.
+/// Number of times that an ordinary update is sent in full. After that it is only announced with short notices, and
+/// members that are missing it request it. Failures, departures and recoveries are sent in full more often.
 const EAGER_TRANSMISSIONS: u8 = 1;
 /// If more updates than this are queued, as after a partition, a member's recovery is gossiped like an ordinary update,
 /// without extra full transmissions.

@@ -25,11 +25,11 @@ const MAX_REQUESTED: usize = 20;
 /// A gossip round sends one request per this many missing profiles, up to [`MAX_REQUESTS`].
 const MISSING_PER_REQUEST: usize = 64;
 const MAX_REQUESTS: usize = 16;
-/// Number of gossip rounds without a new profile after which the missing ones are requested from the contact through
+/// After this many gossip rounds without a new profile, the missing profiles are requested from the contact through
 /// which this node joined.
 const SILENT_ROUNDS: u8 = 5;
-/// Number of gossip rounds without progress after which profile requests slow down, because a requested profile may be
-/// available from only one member, which may be slow or down.
+/// Profile requests slow down after this many gossip rounds without progress, because the only member that has a
+/// requested profile may be slow or down.
 const FAST_ROUNDS: u8 = 50;
 
 /// The fixed overhead of a packet with one profile: the packet header, the section's tag and length, the member's id,

@@ -23,19 +23,19 @@ const PAGES_PER_RUN: u8 = 2;
 /// The sender of a digest is assumed to be a new joiner if this node has more than this many members per bucket of the
 /// digest.
 ///
-/// Digests are sized for the sender's table, so that table must be much smaller.
+/// A digest's size follows the size of the sender's table, so such a sender knows far fewer members than this node.
 const JOINER_MEMBERS_PER_BUCKET: usize = 64;
 /// Maximum number of requests with which a joiner fetches the member table. After that, it relies on regular
 /// anti-entropy.
 const CATCH_UP_TRIES: u8 = 24;
 /// Transfers of more than this many records (about two datagrams) may use the stream lane.
 const LARGE: usize = 64;
-/// Maximum number of table transfers served per period. While a cluster is forming, all joiners ask the few members
-/// that they know, whose uplinks must still have capacity for acks.
+/// Maximum number of table transfers served per period. While a cluster is forming, all joiners ask the same few
+/// members, and those members must keep enough uplink capacity for acks.
 const MAX_SERVED: u32 = 5;
 const PERIOD: Duration = Duration::from_millis(250);
-/// Limit on the response to a page of a peer's member table. Once the response has this many records, no more of those
-/// that the peer is missing are added.
+/// Limits the response to a page (one packet) of a peer's member table. Records that the peer is missing are added only
+/// until the response has this many records.
 const MAX_CORRECTIONS: usize = 128;
 
 /// Number of comparisons without a table change before exponential backoff starts, and the maximum number of doublings.

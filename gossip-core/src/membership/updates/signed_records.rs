@@ -155,7 +155,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Merges a record into the table to the extent that its signatures authenticate it.
+    /// Merges a record into the table, accepting only what its signatures authenticate.
     pub(super) fn apply_signed(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, first_hand: bool) -> Applied {
         let Some(signer) = &mut self.signing.0 else { return Applied::Known };
         let signatures = signer.next();
@@ -288,8 +288,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Uses this node's key to sign the declaration that a member is down or has left before it is applied, unless
-    /// another member has already signed it.
+    /// Signs the declaration that a member is down or has left with this node's key, unless another member has already
+    /// signed it. Call this before applying the declaration.
     pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) -> PendingClaim {
         let Some(signer) = &mut self.signing.0 else { return claimed };
         let own = signer.sign_verdict(cx, index, claimed.claim);

@@ -25,8 +25,8 @@ const MAX_VERIFICATIONS: u32 = 1000;
 /// Number of invalid signatures after which a member is temporarily banned. Honest members forward only what they have
 /// verified.
 const STRIKES: u8 = 3;
-/// Invalid signatures add up towards a ban if less than this time passes between them. This is also the duration of the
-/// first ban, which doubles with each further ban, up to a factor of 64.
+/// Invalid signatures count towards the same ban if they arrive less than this far apart. This is also the duration of
+/// the first ban, which doubles with each further ban, up to a factor of 64.
 const BAN_DURATION: Duration = Duration::from_secs(60);
 /// Maximum number of offenders tracked. At the limit, the oldest is evicted.
 const MAX_OFFENDERS: usize = 64;
@@ -271,7 +271,7 @@ impl Signer {
         self.rows.get(index.number()).is_some_and(Option::is_some)
     }
 
-    /// Whether a record matches the member's row apart from its status, and carries the same signature by that member
+    /// Whether a record matches the member's row apart from its status, and the member's own signature on it is the one
     /// that this node has already verified.
     pub(in crate::membership) fn knows<P: Peer>(
         &self,
@@ -309,8 +309,8 @@ impl Signer {
         }
     }
 
-    /// Signs a declaration that a member is down or has left before it is applied, unless its author has already signed
-    /// it. Returns whether this node signed it.
+    /// Signs a declaration that a member is down or has left, unless its author has already signed it. Returns whether
+    /// this node signed it. Call this before applying the declaration.
     pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, impl Peer>, index: MemberIndex, claim: Claim) -> bool {
         let Some(Some(row)) = self.rows.get_mut(index.number()) else { return false };
         let given = row.claimed.take().filter(|(signed, _)| *signed == claim).map(|(_, verdict)| verdict);

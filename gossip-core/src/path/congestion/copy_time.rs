@@ -16,8 +16,8 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 /// Estimates the transmission time per copy and the message rate.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CopyTime {
-    /// Running sums for a linear regression of delay (in microseconds) on send position (in half steps from the
-    /// middle).
+    /// Running sums for a linear regression of delay (in microseconds) on position in the send order. Positions are
+    /// centred on zero and doubled so that they stay integers.
     late: i64,
     position_squares: i64,
     /// Start of the current interval. `count` and `before` are the message counts of this interval and the previous
@@ -54,7 +54,7 @@ impl CopyTime {
         self.count += 1;
     }
 
-    /// Whether the uplink would be busy for more than half of the time if it sent `copies` of each message.
+    /// Whether the uplink would be busy more than half of the time if this node sent each message `copies` times.
     pub(crate) fn is_saturated(&self, copies: usize) -> bool {
         let messages = self.count.max(self.before);
         self.per_copy() * messages * copies as u32 > COUNT_INTERVAL / 2

@@ -60,7 +60,7 @@ pub(crate) struct FetchWindow {
     /// The minimum time from requesting a part to receiving it.
     round_trip: Option<Duration>,
     delivered: DeliveryRate,
-    /// The time by which all requests made so far would have been sent, had they been spaced at the pacing interval.
+    /// The end of the pacing schedule. Each request advances it by one pacing interval.
     paced_until: Instant,
     /// The first one-way delay. Later delays are relative to it, which cancels the clock offset.
     reference: Option<u16>,

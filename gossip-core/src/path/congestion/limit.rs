@@ -12,7 +12,8 @@ pub(crate) const PACKET: usize = 1200;
 const MIN_LIMIT: usize = 3 * PACKET;
 /// Delays below this are never treated as queueing.
 const MIN_QUEUE_MICROS: u32 = 8000;
-/// Caps the margin allowed for jitter when detecting a queue, unless the jitter itself is higher.
+/// Upper bound on the jitter margin that a delay must exceed to count as queueing. If the measured jitter is higher
+/// than this value, the margin equals the jitter.
 ///
 /// The cap is needed on a low-bandwidth link, where each packet changes the queue by tens of milliseconds, which looks
 /// like jitter.

@@ -6,7 +6,8 @@ use crate::time::Instant;
 
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Minority {
-    /// When this node last could reach only a minority of the members. All failures declared up to then are tentative.
+    /// The last time that this node could reach only a minority of the members. All failures declared up to then are
+    /// tentative.
     pub(super) last_at: Option<Instant>,
     /// When a member last responded after a long outage, which may mean that a partition healed.
     pub(super) recovered_at: Instant,

@@ -68,7 +68,7 @@ impl Refutations {
         self.is_flapping(now) && !self.is_flapping_unreported
     }
 
-    /// Returns true once each time that the member starts flapping.
+    /// Returns true only once for each episode of flapping.
     pub(in crate::membership) fn take_flapping_report(&mut self) -> bool {
         core::mem::take(&mut self.is_flapping_unreported)
     }

@@ -66,8 +66,8 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, Target::member(cx.table, peer), Intent::RecordRequest(names));
     }
 
-    /// Responds to a record request with the members from before this node's restart that have left. `is_requested`
-    /// returns whether the request contains a given short name.
+    /// Responds to a record request for members that are known only from before this node's restart and have since
+    /// left. `is_requested` returns whether the request contains a given short name.
     pub(in crate::membership) fn send_former_left(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -80,7 +80,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Marks a member known only from before the restart as left at the application's request.
+    /// At the application's request, records that a member known only from before the restart has left.
     pub(super) fn force_former_to_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
         self.former.get(id).ok_or(CommandError::UnknownMember)?;
         self.mark_former_as_left(cx, id);

@@ -18,10 +18,10 @@ const AVERAGING_BYTES: u64 = 64 << 10;
 /// `INITIAL_QUEUE_LIMIT` applies instead, which corresponds to 32 kB on the slowest uplink.
 const QUEUE_LIMIT: Duration = Duration::from_millis(300);
 const INITIAL_QUEUE_LIMIT: Duration = Duration::from_millis(1300);
-/// Both queue limits shrink with the suspicion timeout. A timeout below this value is treated as this value.
+/// The two queue limits shrink with the suspicion timeout, but only until the timeout reaches this minimum.
 const MIN_SUSPICION_TIMEOUT: Duration = Duration::from_secs(1);
-/// The queue limit is extended by this multiple of the jitter. A shorter queue cannot be measured, so a fast uplink
-/// would be considered slow indefinitely.
+/// The queue limit is extended by this multiple of the jitter. Jitter hides any shorter queue, so without the extension
+/// a fast uplink would be considered slow indefinitely.
 const JITTER_MULTIPLIER: u32 = 8;
 /// Minimum backlog for a probe. Smaller backlogs do not reveal the uplink's speed.
 const MIN_SAMPLE_BYTES: u64 = 1000;
@@ -32,7 +32,7 @@ const SPEED_LIFETIME: Duration = Duration::from_secs(10);
 const MAX_SPEEDUP: u32 = 4;
 /// If the uplink carries a load without queueing, its capacity is assumed to be this multiple of the load.
 const LOAD_HEADROOM: u64 = 4;
-/// Maximum interval over which that load is measured.
+/// Maximum interval over which the uplink's load is measured when there is no queueing.
 const MAX_LOAD_TIME: Duration = Duration::from_secs(1);
 /// Queueing delays below this are indistinguishable from zero.
 const MIN_QUEUE_TIME: Duration = Duration::from_millis(5);
@@ -141,7 +141,8 @@ impl Backlog {
         }
     }
 
-    /// Updates the jitter after an ack, unless there has been a significant backlog since its packet was `sent`.
+    /// Updates the jitter after an ack, unless there has been a significant backlog since `sent`, the send time of the
+    /// acked packet.
     pub(crate) fn note_jitter(&mut self, sent: Instant, jitter: Duration) {
         if self.long_until <= sent {
             (self.jitter, self.queue_limits) = (jitter, queue_limits(self.suspicion_timeout, jitter));
@@ -160,7 +161,7 @@ impl Backlog {
         Instant::from_micros(leaves).min(now + MAX_QUEUE_TIME)
     }
 
-    /// Returns how long a packet waits behind a number of bytes.
+    /// Returns how long a packet is delayed if `bytes` bytes are queued ahead of it.
     #[cfg(feature = "broadcast")]
     pub(crate) fn wait_behind(&self, bytes: u64) -> Duration {
         self.time_for(bytes).min(MAX_QUEUE_TIME)

@@ -14,7 +14,8 @@ use crate::time::{Instant, micros};
 
 /// Queueing delay up to this value is tolerated, as RFC 6817 §2.5 allows.
 const TOLERATED_DELAY: Duration = Duration::from_millis(100);
-/// Number of RTT samples per evaluation. Their minimum delay is attributed to queueing, and the rest to jitter.
+/// Number of RTT samples per evaluation. The lowest delay among them is attributed to queueing, and anything above it
+/// to jitter.
 const SAMPLES_PER_EVALUATION: u8 = 8;
 /// If the queueing delay is above this value, an evaluation needs only half of `SAMPLES_PER_EVALUATION` samples.
 const LONG_DELAY: Duration = Duration::from_millis(300);
@@ -37,7 +38,7 @@ const DELAY_MULTIPLIER: u32 = 8;
 /// Upper bound on the extended suspicion timeout. A member that keeps its queue short responds within this time, even
 /// on the slowest uplink.
 const MAX_EXTENDED_TIMEOUT: Duration = Duration::from_millis(2500);
-/// Time for which a delay counts as recent.
+/// How long a delay counts as recent.
 const RECENT: Duration = Duration::from_secs(5);
 
 /// A peer's minimum RTT in the current and previous periods.
