@@ -200,8 +200,8 @@ pub(crate) struct KvState<P> {
     pull: Pull<P>,
     /// Backoff state for differences between replicas that anti-entropy has failed to reduce.
     stalemates: Stalemates,
-    /// Counts the anti-entropy exchanges (received context pages) in which the fingerprints differed even though
-    /// neither side was missing many writes. After every `PAGES_PER_COMPARISON` of them, this node compares the stores
+    /// The number of anti-entropy exchanges (received context pages) in which the fingerprints differed even though
+    /// neither side was missing many writes. Every `PAGES_PER_COMPARISON` such exchanges, this node compares the stores
     /// key by key.
     mismatched_pages: u32,
     /// The last anti-entropy response sent to each member over a stream, used to detect whether it is lost or late.
@@ -553,9 +553,9 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             if self.is_joining {
                 _ = packet.short_section(tag::KV_JOINING, []);
             }
-            // The `KV_DOUBTING` marker warns that this node has seen writes that it cannot prove were superseded, so
-            // the fingerprint must never be sent without it. Writing the marker first ensures that: the fingerprint's
-            // section is longer, so it cannot fit in the packet if the marker did not.
+            // Never send the fingerprint without the `KV_DOUBTING` marker if this node has seen writes that it cannot
+            // prove were superseded. The marker is written first and is shorter, so if it does not fit in the packet,
+            // neither does the fingerprint.
             if self.has_doubts() {
                 _ = packet.short_section(tag::KV_DOUBTING, []);
             }

@@ -51,7 +51,7 @@ pub(super) fn writer_of(me: Identity, salt: u16) -> Identity {
     Identity::new(me.id, me.generation.min(MAX_WRITER_GENERATION) << SALT_BITS | u64::from(salt))
 }
 
-/// The random bits that distinguish this process's versions from those of another process with the same identity.
+/// The random bits that distinguish this process's write versions from those of another process with the same identity.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Salts {
     pub(super) first: u16,

@@ -3,7 +3,8 @@
 //! A write is validated, applied to a copy of the key's state (its *item*), and then committed. The commit stores the
 //! copy, emits an event and schedules replication. A failed write leaves the key unchanged.
 //!
-//! - An *own key* has the scope [`Scope::Own`], and only its owner may write it. Any member may write a *shared* key.
+//! - A *member-owned* key has the scope [`Scope::Own`] and only its owner may write it. Any member may write a *shared*
+//!   key.
 //! - A key's *content* is a register, counter, set or map. A *register* holds the *plain value* that `set` writes,
 //!   or several such values after concurrent writes.
 //! - A key is *visible* if it has a value that readers can see.
@@ -35,8 +36,7 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol as _};
 use crate::wire::kv::MAX_KEY;
 
-/// Upper bound on the bytes that setting a member-owned key adds to the store's memory use, in addition to the key and
-/// the value.
+/// Upper bound on the memory overhead of setting a member-owned key, in bytes, excluding the key and the value.
 const MAX_WRITE_OVERHEAD: usize = 1536;
 
 /// The precondition of a conditional write (compare-and-swap).
@@ -60,8 +60,8 @@ pub struct WriteOptions {
 }
 
 impl WriteOptions {
-    /// A value for [`Self::expires`] that makes an own key ephemeral, so that it lasts only for the current run of
-    /// its owner's process.
+    /// A value for [`Self::expires`] that makes a member-owned key ephemeral, so that it lasts only for the current run
+    /// of its owner's process.
     ///
     /// The owner deletes the key when it leaves the cluster or, failing that, after it restarts. Other members drop the
     /// key one minute after they declare the owner down, and fetch it again if the same process turns out to be alive.
@@ -224,9 +224,9 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
     /// Deletes a key that exists on this node. Concurrent writes by other members survive the deletion.
     ///
-    /// Any member may delete an own key whose owner has left the cluster or is no longer known. Such a deletion has no
-    /// version of its own, so you cannot wait for other members to acknowledge it, and the call returns the version of
-    /// the removed value instead.
+    /// Any member may delete a key whose owner has left the cluster or is no longer known. Such a deletion has no
+    /// version of its own, so the call returns the version of the removed value, and you cannot wait for other members
+    /// to acknowledge the deletion.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -257,8 +257,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.write(scope, key, &options, &mut |content, pen, _, _| content.reset(pen))
     }
 
-    /// Removes an own key whose owner has departed. Only the owner may write the key, so this node cannot store a
-    /// tombstone.
+    /// Removes a key whose owner has departed. Only the owner may write the key, so this node cannot store a tombstone.
     ///
     /// The key's writes stay in the causal context. A write that is in the context but not in the store counts as
     /// deleted, so other members remove the key during their next key-by-key comparison with this node.
@@ -503,8 +502,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
     /// Applies `change` to a copy of the key's item and assigns the write's version, without storing anything.
     ///
-    /// The write's counter skips `reserved_versions` values. [`Self::check_update`] uses this to validate a write
-    /// that will follow other writes that have not been made yet.
+    /// The write's counter skips `reserved_versions` values, so that [`Self::check_update`] can validate a write as if
+    /// other planned writes had already been made.
     fn prepare_write(
         &mut self,
         key: &Key,
@@ -611,8 +610,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
     /// Returns the identity under which this node must write the key, which is usually its current identity.
     ///
-    /// Readers of an own key see the write with the highest version. If an earlier run of this member had a higher
-    /// generation because its clock was ahead, the new write needs a generation above that one.
+    /// Readers of a member-owned key see the write with the highest version. If an earlier run of this member had a
+    /// higher generation because its clock was ahead, the new write needs a generation above that one.
     fn identity_for_write(&self, key: &Key, item: &Item) -> Identity {
         let mut identity = *self.cx.me;
         let (Scope::Own(_), Some(latest_write)) = (key.scope(), item.heads().last()) else { return identity };

@@ -13,8 +13,8 @@ use crate::identity::Identity;
 /// A value of one of the supported CRDT types, such as a register, counter or set.
 pub type Typed = gossip_crdt::Typed<Identity, Blob>;
 
-/// The content of a key, which has at most one value of each CRDT type and usually just one in total. It has several if
-/// concurrent writes used different types, or if an [update](crate::kv::KvMut::update) added another type.
+/// The content of a key: at most one value of each CRDT type. A key usually holds a single type, but can hold several
+/// if concurrent writes used different types or an [update](crate::kv::KvMut::update) added another.
 pub type Content = gossip_crdt::Content<Identity, Blob>;
 
 /// An immutable, reference-counted byte string that is cheap to clone.

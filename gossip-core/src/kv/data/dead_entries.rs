@@ -17,7 +17,7 @@ pub(crate) struct DeadEntry {
     pub(in crate::kv) key: Key,
     encoded: Box<[u8]>,
     pub(in crate::kv) expires: Instant,
-    /// When to check next whether the entry can be garbage-collected.
+    /// The time of the entry's next garbage collection check.
     check_at: Instant,
     pub(in crate::kv) is_expired_entry: bool,
 }

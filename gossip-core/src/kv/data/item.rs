@@ -19,7 +19,7 @@ use crate::time::Instant;
 /// A replica's complete state of one key.
 pub(crate) type Item = gossip_crdt::Keyed<Identity, Blob, Instant>;
 
-/// Returns the milliseconds from `now` until `expires`, or `None` if there is no expiry time.
+/// Returns the number of milliseconds from `now` until `expires`, or `None` if there is no expiry time.
 pub(crate) fn expires_in(expires: Option<Instant>, now: Instant) -> Option<u64> {
     expires.map(|at| u64::try_from(at.since(now).as_millis()).unwrap_or(u64::MAX - 1))
 }

@@ -64,7 +64,7 @@ enum Origin {
     Snapshot,
 }
 
-/// Whether a key had a value that readers can see, before a change and after it.
+/// Whether a key had a readable value before and after a change.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::kv) struct Visibility {
     pub(in crate::kv) before: bool,
@@ -150,7 +150,7 @@ impl<P: Peer> KvState<P> {
             self.mark_discarded(cx, incoming);
             return JoinOutcome::Unchanged;
         }
-        // If this node owns the key, signs it and has deleted it, writes from before a restart must not resurrect the
+        // If this node has deleted one of its signed keys, its writes from before a restart must not resurrect that
         // key.
         self.own.keep_deleted(cx.me.id, key, &mut before, incoming);
 
@@ -171,9 +171,9 @@ impl<P: Peer> KvState<P> {
         }
 
         if after.heads().is_empty() {
-            // The merge left the key without a latest write, because a newer write that has not arrived yet superseded
-            // them all. The item may still hold older values, but only that newer write can tell which of them were
-            // removed. Clear the item; the surviving values will arrive again with that write.
+            // A newer write that has not arrived yet has superseded all of the key's latest writes. The item may still
+            // hold older values, but only the newer write shows which of them were removed. Clear the item; the
+            // surviving values will arrive again with that write.
             let outcome = self.commit(cx, key, &before, Item::default());
             for dot in &after.dots() {
                 self.doubt_skipped((dot.writer, dot.counter, dot.counter));
@@ -236,8 +236,8 @@ impl<P: Peer> KvState<P> {
         known_context
     }
 
-    /// Adds to the causal context each write of `item` that `newer` either contains or has superseded. The superseded
-    /// writes are also removed from `doubts`, because `newer` proves that they are obsolete.
+    /// Marks as seen the writes of `item` that `newer` contains or has superseded. The superseded writes are also
+    /// removed from `doubts`, because `newer` proves that they are obsolete.
     fn mark_covered(&mut self, cx: &Cx<'_, P>, item: &Item, newer: &Item) {
         let mut covered = item.dots();
         covered.retain(|dot| newer.covers(dot));
@@ -304,8 +304,7 @@ impl<P: Peer> KvState<P> {
             return;
         }
 
-        // The event reports the write that caused the change or, if the merge added no new latest write, the existing
-        // one.
+        // Report the write that caused the change. If the merge added no latest write, report an existing one.
         let new_head = after.heads().iter().find(|head| before.heads().binary_search(head).is_err());
         let Some(head) = new_head.or(before.heads().last()).or(after.heads().last()) else { return };
         self.emit_key_event(cx, key, Version::from(head), visibility);

@@ -32,8 +32,8 @@ pub(super) fn memory_of(key: &Key, item: &Item) -> usize {
     KEY_SLOT_BYTES + content + item.past().count().saturating_sub(FREE_PAST_WRITERS) * size_of::<Dot<Identity>>()
 }
 
-/// Returns the number of writes that an item consists of. In a counter, a writer's total and the record of where that
-/// writer began counting are counted as one write.
+/// Returns the number of writes in an item. A counter stores two records per writer, the running total and the point
+/// where counting began, which together count as one write.
 fn counted_writes(item: &Item) -> usize {
     #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
     let mut writes = item.dots().len();

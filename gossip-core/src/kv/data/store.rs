@@ -50,7 +50,7 @@ pub(crate) struct Store {
     deleted_sum: u64,
     /// The number of keys that are visible to the application.
     live: usize,
-    /// The number of keys in `index` that are deleted, but must still remember how much each writer had added to a
+    /// The number of deleted keys that remain in `index` because they record how much each writer had added to a
     /// counter.
     deleted_counters: usize,
     reserved: Size,

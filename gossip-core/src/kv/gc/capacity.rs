@@ -28,8 +28,8 @@ const MAX_SKIPPED: usize = 512;
 
 /// The origin of a write, which determines how much of the store's memory budget it may fill.
 ///
-/// The discriminant is the share that such a write may fill, in sixteenths of the budget. Remote writes have the higher
-/// limit, so that a write accepted locally also fits on all members with the same budget.
+/// The discriminant is the limit for such a write, in sixteenths of the budget. Remote writes have the higher limit, so
+/// that a write accepted locally also fits on all members with the same budget.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::kv) enum WriteOrigin {
     Local = 14,
@@ -123,11 +123,11 @@ impl<P: Peer> KvState<P> {
         Ok(())
     }
 
-    /// Whether a reserved key, which tasks, the committee or access control depend on, fits in the space set aside for
-    /// such keys.
+    /// Whether a reserved key (one that tasks, the committee or access control depend on) fits in the space set aside
+    /// for such keys.
     ///
-    /// That space is 1/16 of the budget and is available even if the store is full. Only one reserved key has no owner,
-    /// and it always fits.
+    /// That space is 1/16 of the budget and is available even if the store is full. The one reserved key that is shared
+    /// is exempt from the limit on the number of keys, and gets extra space for its value.
     fn has_reserved_capacity(&self, cx: &Cx<'_, P>, key: &Key, growth: Size) -> bool {
         let used = self.store.reserved();
         let shared_bytes = if key.scope() == Scope::Shared { cx.budget.value } else { 0 };

@@ -28,11 +28,11 @@ use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// A key that nears `kv.max_value` will soon need a ledger, the compact form of retired writers' counter totals. A key
-/// counts as near the limit if it can grow by less than this many bytes, or by less than half of `kv.max_value`.
+/// A key is near its size limit if its remaining space is less than this many bytes, or less than half of
+/// `kv.max_value`. Such a key will soon need a ledger, the compact form of retired writers' counter totals.
 const MIN_LEDGER_DISTANCE: usize = 2048;
-/// Once the number of deleted counters exceeds `kv.max_entries` divided by this number, space is considered low and
-/// deleted counters are purged sooner.
+/// Space is considered low once the number of deleted counters exceeds `kv.max_entries` divided by this number. Deleted
+/// counters are then purged sooner.
 const ENTRIES_PER_DELETED_COUNTER: usize = 32;
 
 /// The other members that must confirm a deletion.
@@ -50,8 +50,7 @@ pub(super) struct PurgeConditions {
     is_past_horizon: bool,
 }
 
-/// Whether `deleted`, the deleted counters of one map, has several entries that together take up at least a quarter of
-/// the maximum value size.
+/// Whether a map has several deleted counters that together take up at least a quarter of the maximum value size.
 pub(super) fn is_bloated<P>(cx: &Cx<'_, P>, deleted: &[DeletedCount<Identity>]) -> bool {
     let bytes: usize = deleted.iter().map(|count| count.bytes).sum();
     deleted.len() > 1 && bytes >= cx.config.kv.max_value.min(cx.budget.value) / 4

@@ -31,7 +31,7 @@ use crate::wire::{List, NoSpace, Writer};
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The minimum age of a deletion before it is purged, unless space is low.
 const MIN_AGE: Duration = Duration::from_secs(10);
-/// The mean interval, across the whole cluster, between takeover scans, in which a member also tries to purge counters
+/// The mean cluster-wide interval between takeover scans. In a takeover scan, a member also tries to purge counters
 /// that other members deleted.
 const TAKEOVER_INTERVAL: Duration = Duration::from_secs(10);
 /// A member that ignores this many confirmation requests is not queried again for `UNRESPONSIVE_BACKOFF`. Versions up
@@ -273,8 +273,8 @@ impl<P: Peer> KvMut<'_, P> {
             let Some(key) = purger.scan_cursor.clone() else { break };
             let Some(check) = self.pending_purge(key, &responsive) else { continue };
             if check.heads.len() > MAX_HEADS {
-                // Many members deleted the key concurrently, so it has too many latest writes to list in a request. An
-                // empty write supersedes them all, so that the next scan can include the key.
+                // Many members deleted the key concurrently, so it has too many latest writes to list in a request.
+                // Supersede them all with an empty write, so that the next scan can include the key.
                 self.write_purge(&check.key, &Context::new());
                 continue;
             }
@@ -377,8 +377,8 @@ impl<P: Peer> KvMut<'_, P> {
         self.is_maintenance = false;
     }
 
-    /// Returns the writes to purge. They belong to the deleted counters whose deletion all required members have
-    /// confirmed, and that have not changed since the confirmation was requested.
+    /// Returns the writes of the deleted counters that can be purged. A counter qualifies if all required members have
+    /// confirmed its deletion and it has not changed since the confirmation was requested.
     fn confirmed(&self, check: &PendingPurge, item: &Item) -> Context<Identity> {
         let mut unchanged = Context::new();
         if !check.their_heads.iter().all(|head| item.covers(head) || self.state.is_resolved(head)) {

@@ -25,8 +25,8 @@ use crate::protocol::Cx;
 pub(super) const MIN_CAPACITY: usize = 16_384;
 /// The memory overhead of each writer in a `DoubtList`, expressed as an equivalent number of counter ranges.
 const RUNS_PER_WRITER: usize = 4;
-/// A batch update rebuilds a `DoubtList` from scratch if the batch has at least this many ranges and the list is at
-/// most this many times larger than the batch.
+/// A batch update rebuilds a `DoubtList` from scratch if the batch has at least this many ranges and the ratio of list
+/// size to batch size is at most this number.
 const REBUILD_RATIO: usize = 64;
 
 #[derive(Debug)]
@@ -34,8 +34,8 @@ pub(in crate::kv) struct Doubts {
     /// The writes that an anti-entropy response omitted as superseded. The writes that superseded them may not have
     /// arrived yet.
     pub(in crate::kv) skipped: DoubtList,
-    /// The writes that a member discarded because of a timeout on its own clock, such as a TTL. They may still be
-    /// valid, because another member may have renewed the TTL of the keys that they wrote.
+    /// The writes that a member discarded because of a local timeout, such as a TTL. They may still be valid, because
+    /// another member may have renewed the key's TTL.
     pub(in crate::kv) dropped: DoubtList,
 }
 
@@ -202,7 +202,7 @@ impl DoubtList {
     }
 }
 
-/// Bounds the size of `changed` by marking all of a writer's writes as changed if it has more than `max` ranges.
+/// Bounds the size of `changed`: if a writer has more than `max` ranges, all of its writes are marked as changed.
 fn limit_runs(changed: &mut Context<Identity>, writer: Identity, max: usize) {
     if changed.of(&writer).len() > max {
         changed.insert_run(writer, 1, u64::MAX);

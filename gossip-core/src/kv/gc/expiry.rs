@@ -54,7 +54,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Reduces all TTLs by `time`, during which the node's monotonic clock was suspended.
+    /// Reduces all TTLs by `time`, the period for which the node's monotonic clock was suspended.
     pub(crate) fn count_sleep(&mut self, cx: &mut Cx<'_, P>, time: Duration) {
         for key in self.store.expiring_keys() {
             self.store.shorten_lifetime(&key, time, cx.now);

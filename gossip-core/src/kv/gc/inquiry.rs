@@ -29,8 +29,8 @@ use crate::wire::kv::ContextPage;
 use crate::wire::kv::inquiry::{Fate, Inquiry, Run, Stretch};
 use crate::wire::{List, NoSpace, Writer, tag};
 
-/// The minimum interval between rounds, in each of which this node asks one member whether certain writes were
-/// superseded. The interval doubles after each unsuccessful round, up to `MAX_DOUBLINGS` times.
+/// The minimum interval between rounds. In a round, this node asks one member whether certain writes were superseded.
+/// The interval doubles after each unsuccessful round, up to `MAX_DOUBLINGS` times.
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_DOUBLINGS: u32 = 7;
 /// Querying a member whose fingerprint differs transfers the whole causal context. To limit bandwidth, such a round of
@@ -96,7 +96,7 @@ struct Round<P> {
     with: P,
     /// The sequence number of the latest request.
     number: u32,
-    /// The counter ranges whose status is still unknown, as a stack with the next range last.
+    /// A stack of the counter ranges whose status is still unknown. The next range to query is last.
     open: Vec<Run>,
     /// The writes to remove from `doubts.skipped` once this node has seen all of the queried member's writes.
     settled: Context<Identity>,
@@ -121,8 +121,8 @@ fn runs_of(skipped: &DoubtList) -> Vec<Run> {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Whether this node has seen writes that it cannot prove were superseded, which its probes must then indicate. The
-    /// writes of expired entries count too, because the fingerprint excludes them even though they have not been
+    /// Whether this node has seen writes that it cannot prove were superseded. If so, its probes must carry a warning.
+    /// The writes of expired entries count too, because the fingerprint excludes them even though they have not been
     /// superseded.
     pub(in crate::kv) fn has_doubts(&self) -> bool {
         !self.doubts.is_empty() || self.store.dead_entries().expired() > 0

@@ -18,15 +18,15 @@ use crate::time::Instant;
 pub(super) const MIN_RETENTION: Duration = Duration::from_secs(10);
 /// The memory limit for expired entries, unless a memory budget lowers it.
 const MAX_BYTES: usize = 4 << 20;
-/// The interval between checks whether all members have caught up, while expired entries are being purged.
-/// `WAIT_INTERVAL` applies instead while the purge is waiting for a member.
+/// How often to check whether all members have caught up while expired entries are being purged. `WAIT_INTERVAL` is
+/// used instead while the purge is waiting for a member.
 const PURGE_INTERVAL: Duration = Duration::from_millis(250);
 const WAIT_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(in crate::kv) struct Retention {
     max_bytes: usize,
-    /// When to check next whether all members have caught up, so that expired entries can be purged.
+    /// The time of the next check that all members have caught up, which allows expired entries to be purged.
     review_at: Instant,
 }
 

@@ -42,9 +42,9 @@ const MAX_DOUBLINGS: u32 = 4;
 const MAX_WAITING: usize = 64;
 /// Maximum size in bytes of a key's metadata.
 const MAX_METADATA: usize = 1 << 16;
-/// With a memory budget, a downloaded key may use the store's capacity divided by this number, or enough for one
-/// maximum-size value if that is more. This includes the key's ledgers, which hold the counter totals of retired
-/// writers.
+/// With a memory budget, the size of a downloaded key is limited to the store's capacity divided by this number. The
+/// limit always allows for one maximum-size value. The size includes the key's ledgers, which hold the counter totals
+/// of retired writers.
 const LEDGER_SHARE: usize = 4;
 
 /// The active and queued downloads.
@@ -106,7 +106,7 @@ impl<P> Download<P> {
         self.tries > 1
     }
 
-    /// Returns the timeout for the missing parts, if there are any.
+    /// Returns when the missing parts time out, or `None` if no parts are missing.
     fn due(&self) -> Option<Instant> {
         (self.missing > 0).then_some(self.due)
     }
@@ -226,8 +226,8 @@ impl<P: Peer> KvState<P> {
         let lacks_bytes = !self.has_capacity_for_remote(cx.budget, part.total);
         let is_full = lacks_bytes || self.store.size().keys >= cx.config.kv.max_entries;
         let rejections = &self.downloads.rejections;
-        // Also skip a key that is too large if the list of rejections is full. Its rejection could not be recorded, so
-        // it would be downloaded again indefinitely.
+        // If the list of rejections is full, also skip any key that is too large. Its rejection could not be recorded,
+        // so it would be downloaded over and over.
         !needs_names
             && (rejections.holds(cx.now, part.sum, is_full) || lacks_bytes && rejections.is_full(cx.now, cx.budget))
     }
@@ -358,8 +358,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Requests the missing parts of download `at`, from part `first` up to the last part that the congestion window
-    /// has allowed so far.
+    /// Requests the missing parts of the download at index `at`, from part `first` up to the last part that the
+    /// congestion window has allowed so far.
     fn ask_for_parts(&mut self, cx: &mut Cx<'_, P>, at: usize, mut first: usize) {
         let wait = packet_timeout(cx, &self.downloads.open[at].wanted.with);
         let Downloads { open, requests, .. } = &mut self.downloads;

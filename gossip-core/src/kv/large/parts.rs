@@ -132,8 +132,8 @@ impl<P: Peer> KvState<P> {
         None
     }
 
-    /// Returns the encoded key that contains the write `dot`. Returns `None` if no such encoding is cached and no key
-    /// in the store contains that write.
+    /// Returns the encoding of the key that contains the write `dot`, or `None` if neither the cache nor the store has
+    /// such a key.
     fn encoding(&mut self, cx: &Cx<'_, P>, dot: Dot<Identity>) -> Option<&mut Encoding> {
         if self.uploads.encodings.get(&dot).is_none() {
             let (key, item) = self.store.find(&Version::from(&dot))?;

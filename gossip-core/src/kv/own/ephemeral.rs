@@ -59,8 +59,8 @@ fn is_alive<P: Peer>(cx: &Cx<'_, P>, member: NodeId) -> bool {
     cx.table.find(member).is_some_and(|index| cx.table.row(index).status.is_live())
 }
 
-/// Removes from a member-owned key the plain values that its owner wrote in generations before that of the winning
-/// value. `merged` is the result of merging the two states in `sides`.
+/// Removes the plain values of a member-owned key that were written in an earlier generation than the winning value.
+/// `merged` is the result of merging the two states in `sides`.
 pub(in crate::kv) fn keep_last_run(merged: &mut Item, sides: [&Item; 2]) {
     let Some((&last, _)) = merged.content().as_register().and_then(|register| winner(register, true)) else { return };
     let is_earlier =

@@ -1,5 +1,5 @@
-//! *Own keys* are the keys in one member's namespace, which only that member may write. `ephemeral` implements
-//! ephemeral own keys, and `signed` authenticates their values.
+//! Member-owned keys, which live in one member's namespace and may only be written by that member. `ephemeral`
+//! implements ephemeral keys, and `signed` authenticates the values of member-owned keys.
 //!
 //! This file defines the format of a signed value. When all members have key pairs, the owner appends its public key, a
 //! signature and a marker to each value. The signature is therefore replicated and persisted along with the value, and

@@ -33,9 +33,8 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(in crate::kv) struct OwnKeys {
     key: Option<KeyPair>,
-    /// Writes from this generation onwards count as made by the current process, and older ones as made before a
-    /// restart. The field is set when this node receives its key pair, and updated whenever the node later restores a
-    /// snapshot.
+    /// Writes from this generation onwards are attributed to the current process, and older writes to a previous one.
+    /// The field is set when this node receives its key pair, and updated whenever the node later restores a snapshot.
     born: u64,
     /// The current second, and the number of signatures verified in it.
     checks: (u64, u32),
@@ -76,13 +75,13 @@ impl OwnKeys {
         (self.relist || !self.lost.is_empty() || !self.inherited.is_empty()).then_some(self.due)
     }
 
-    /// Whether the current process made all of an item's latest writes, as opposed to a process from before a restart.
+    /// Whether all of an item's latest writes were made by the current process, rather than before a restart.
     fn is_mine(&self, item: &Item) -> bool {
         item.heads().iter().all(|dot| generation_of(dot.writer.generation) >= self.born)
     }
 
-    /// Extends this node's deletion of one of its signed keys to writes that it made before a restart. `known` is the
-    /// local state of the key, and `other` is the incoming state.
+    /// If this node has deleted one of its signed keys, extends the deletion to the writes that it made before a
+    /// restart. `known` is the local state of the key, and `other` is the incoming state.
     ///
     /// The previous process may have rewritten the key automatically and stopped before that write reached the disk.
     /// The deletion would not cover such a write, which could then resurrect the key.

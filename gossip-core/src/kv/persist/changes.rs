@@ -71,8 +71,8 @@ impl Tracking {
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     position: Position,
-    /// The node's cumulative uptime when the snapshot was taken. The replay runs as if the snapshot had been taken just
-    /// now, and the time that the journal records span is deducted from TTLs at the end.
+    /// The node's cumulative uptime when the snapshot was taken. The replay runs as if the snapshot had just been
+    /// taken, and then deducts the period covered by the journal records from all TTLs.
     first_ms: u64,
     /// Whether any journal records are missing. If so, the keys in the records after the gap are replayed, but their
     /// causal contexts are not. Those contexts would include writes whose keys were lost, which would cause the keys to
@@ -244,7 +244,7 @@ impl<P: Peer> KvState<P> {
         Ok(true)
     }
 
-    /// Adds the writes of the keys in `replay.ahead` to the causal context, if they are still missing from it.
+    /// Marks as seen any writes of the keys in `replay.ahead` that are not yet in the causal context.
     ///
     /// These keys were captured later than the snapshot's causal context. The journal does not contain them, so they
     /// are added to its next record.
@@ -258,7 +258,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Accounts for the time that the replayed records span, by reducing TTLs and increasing the age of deletions.
+    /// Reduces TTLs and increases the age of deletions by `time`, the period covered by the replayed records.
     fn apply_replayed_time(&mut self, cx: &Cx<'_, P>, time: Duration) {
         if time.is_zero() {
             return;

@@ -192,7 +192,7 @@ impl Default for Writes {
 }
 
 impl Writes {
-    /// Adds the write `version` to the batch, along with any earlier writes with the same [`Version::life`] that have
+    /// Adds the write `version` to the batch, along with any earlier writes from the same [`Version::life`] that have
     /// not been added yet. Adding the last write of a transaction therefore adds the whole transaction.
     ///
     /// Returns false if the write is no longer in the store. That cannot happen if you call this immediately after the

@@ -113,8 +113,8 @@ impl Trailer {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Removes from the saved `doubts` in `trailer` the writes that this node has already seen, because the node's
-    /// current knowledge of those writes takes precedence over the saved one.
+    /// Removes the writes that this node has already seen from the trailer's lists of writes in doubt. What the node
+    /// knows about those writes now takes precedence over the saved state.
     pub(super) fn discard_known_doubts(&self, trailer: &mut Trailer) {
         for half in trailer.lists.iter_mut().flat_map(|list| &mut list.halves) {
             for (writer, first, last) in core::mem::take(half).runs() {

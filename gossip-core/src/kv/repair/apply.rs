@@ -66,7 +66,7 @@ impl<P: Peer> KvState<P> {
         let mut rejected: SmallVec<[u64; 4]> = SmallVec::new();
         for entry in delta.entries() {
             // Expire keys before each entry: both the fast and the general path assume that expired keys have been
-            // removed, and the previous entry may have been expired on arrival.
+            // removed, and the previous entry may already have expired when it arrived.
             self.expire(cx);
             // Consecutive plain values are marked as seen in a single range.
             if were_all_readable && rejected.is_empty() && self.try_short_path(cx, &entry, first_unmarked) {

@@ -16,8 +16,7 @@ use crate::time::Instant;
 /// elapsed. Until then, packet loss could explain why the difference persists.
 const STALEMATE_ATTEMPTS: u32 = 8;
 const STALEMATE_TIME: Duration = Duration::from_secs(10);
-/// The initial backoff for a difference that anti-entropy cannot repair, and the maximum number of times that it
-/// doubles.
+/// The initial backoff for a difference that anti-entropy cannot repair. It doubles up to `MAX_DOUBLINGS` times.
 const FIRST_INTERVAL: Duration = Duration::from_secs(4);
 const MAX_DOUBLINGS: u32 = 4;
 /// Maximum number of differing fingerprints that are tracked.
@@ -37,8 +36,8 @@ struct Difference {
     next_try: Instant,
 }
 
-/// Anti-entropy backoff state for each differing fingerprint that other members have reported since the local store
-/// last changed.
+/// The anti-entropy backoff state of each mismatched fingerprint reported by other members since the local store last
+/// changed.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Stalemates {
     own_fingerprints: (u64, u64),

@@ -98,8 +98,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Updates the catch-up progress when the member being caught up with sends its fingerprint or a page of its causal
-    /// context.
+    /// Updates the catch-up progress when the member that this node is catching up with sends its fingerprint or a page
+    /// of its causal context.
     #[cold]
     fn track_catch_up(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: &Section<'_>) {
         let own_fingerprint = self.fingerprint();

@@ -137,7 +137,7 @@ impl<P: Peer> Comparison<P> {
         ])
     }
 
-    /// Returns the report of the running comparison, if that is with the given member.
+    /// Returns the report of the running comparison with the given member, if there is one.
     #[cfg(feature = "reports")]
     pub(in crate::kv) fn report(&mut self, with: &P) -> Option<&mut Report> {
         self.running.as_mut().filter(|running| running.with == *with)?.report.as_deref_mut()
@@ -291,8 +291,8 @@ impl<P: Peer> KvState<P> {
                 self.adopt_expiry(cx, &key, &item);
             }
 
-            // The sender reports which of this node's writes are superseded only after it sees that this node has
-            // merged the sender's state of the key. Send the merged key back to prompt that report.
+            // Send the merged key back. The sender reports which of this node's writes are superseded only once it sees
+            // that its own state of the key has been merged here.
             let is_taken = !states.wants_answer && outcome == JoinOutcome::Changed && !item.is_deletion();
             if is_taken && !self.store.dots(&key).iter().all(|dot| item.covers(dot)) {
                 offered_again.extend(self.store.index().slot(key.as_ref()));

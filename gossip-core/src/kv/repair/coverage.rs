@@ -11,7 +11,7 @@ use crate::wire::kv::ContextPage;
 /// Maximum number of counter ranges awaited per writer. A writer that was killed may leave gaps between its writes.
 const MAX_RUNS: usize = 8;
 
-/// How much of the other member's causal context, which is a sorted list of writers, has been received.
+/// How much of the other member's causal context (a sorted list of writers) has been received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Listed {
     Through(Option<Identity>),

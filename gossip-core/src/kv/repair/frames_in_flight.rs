@@ -40,8 +40,8 @@ impl<P: Clone + Eq> FramesInFlight<P> {
         self.0.push(LastFrame { to: to.clone(), last_write, lost_at: now + FRAME_TIMEOUT });
     }
 
-    /// Whether the last response frame sent to member `by` may still be in flight, judging by `lacking`, the ranges of
-    /// writes that the member is missing.
+    /// Whether the last response frame sent to the member `by` may still be in flight. This is inferred from `lacking`,
+    /// the ranges of writes that the member is missing.
     pub(super) fn is_awaited(&mut self, now: Instant, by: &P, lacking: &[Range]) -> bool {
         let Some(at) = self.0.iter().position(|frame| frame.to == *by) else { return false };
         let Dot { writer, counter } = self.0[at].last_write;

@@ -24,8 +24,8 @@ use crate::time::Instant;
 const MAX_WRITERS: usize = 8;
 /// If no member has resent a rejected write for this long, the write may have been lost permanently.
 const MAX_SILENCE: Duration = Duration::from_secs(3600);
-/// The minimum interval between requests for the reserved keys that tasks and the committee depend on, and the number
-/// of members whose keys each request covers.
+/// The minimum interval between requests for the reserved keys that tasks and the committee depend on. Each request
+/// covers the keys of up to `MEMBERS_PER_REQUEST` members.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(5);
 const MEMBERS_PER_REQUEST: usize = 16;
 /// The minimum interval between key-by-key comparisons, which are expensive because they transfer the rejected keys
@@ -95,8 +95,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Starts any repairs that are due with the sender of a context page. `lacking` is the number of writes in the page
-    /// that this node is missing.
+    /// Starts any partial-replica repairs that are due, using the sender of a context page as the source. `lacking` is
+    /// the number of writes in the page that this node is missing.
     pub(super) fn repair_partial_view(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, lacking: u64) {
         if lacking == 0 || !self.has_refused_keys() {
             return;

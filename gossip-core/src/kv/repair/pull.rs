@@ -63,8 +63,8 @@ impl Span {
 enum Reason {
     /// Another member's fingerprint differs from this node's.
     Summary,
-    /// Another member reported this differing fingerprint while the store was being written continuously, so writes in
-    /// flight may explain the difference.
+    /// Another member reported this fingerprint, which differs from this node's. The store was being written
+    /// continuously, so writes in flight may explain the difference.
     Steady(u64),
     /// A write from this writer has arrived, but earlier ones are missing.
     Gap(Identity),
@@ -110,7 +110,7 @@ enum Expected {
     /// The last response indicated that more writes remain, or the member's causal context lists writes that this node
     /// is missing.
     Answer,
-    /// Part of the response arrived without the preceding part, which ends with this write.
+    /// Part of the response arrived, but the part before it did not. The missing part ends with this write.
     Part(Dot<Identity>),
 }
 
@@ -522,7 +522,7 @@ impl<P: Peer> KvState<P> {
     }
 }
 
-/// Returns a member that is much closer than `than`, if a small random sample contains one.
+/// Samples a few random members, and returns one that is much closer than the member `than`, if there is one.
 fn nearer_member<P: Peer>(cx: &mut Cx<'_, P>, than: &P) -> Option<P> {
     let table = &*cx.table;
     let far = table.find_addr(than)?;
@@ -552,7 +552,7 @@ pub(in crate::kv) fn response_timeout<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Durati
     cx.table.find_addr(of).map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row))
 }
 
-/// Returns the reordering window: how much later than the rest of its burst a packet may arrive.
+/// Returns the reordering window: how long a packet may lag behind the rest of its burst.
 pub(in crate::kv) fn reordering_window<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
     let row = cx.table.find_addr(of);
     let round_trip = row.map_or_else(|| cx.table.typical_round_trip(), |row| cx.table.round_trip(row));

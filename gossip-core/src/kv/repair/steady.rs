@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// The store counts as being written continuously until no write has been pushed for this long.
+/// A period of continuous writes ends once no write has been pushed for this long.
 const QUIET_TIME: Duration = Duration::from_secs(1);
 /// Under continuous writes, each byte of a request delays the next request by this much, up to `MAX_PAUSE` in total.
 const PAUSE_PER_BYTE: Duration = Duration::from_millis(2);

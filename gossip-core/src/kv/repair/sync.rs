@@ -29,7 +29,7 @@ pub(in crate::kv) const PACKETS_PER_PAGE: u8 = 12;
 const FRAMES_PER_PAGE: u8 = 5;
 /// A difference of at most this many versions counts as small. Roughly this many fit in the datagrams of one response.
 const MANY_VERSIONS: u64 = 64;
-/// Maximum number of bytes used to list the writes seen from one writer beyond the first gap in its counters.
+/// Maximum number of bytes per writer for listing the writes seen after the first gap in its counters.
 pub(in crate::kv) const MAX_GAP_BYTES: usize = 96;
 /// A key-by-key comparison starts after this many anti-entropy exchanges (received context pages) in which the
 /// fingerprints differed even though neither side was missing many writes.
@@ -50,10 +50,10 @@ pub(crate) struct DeltaIntent {
     pub(in crate::kv) more: bool,
 }
 
-/// Reorders the ranges so that a random number of the first range's newest writes are sent first.
+/// Reorders the ranges so that the response starts with the newest writes of the first range.
 ///
-/// Otherwise, a member that rejects the oldest writes would be sent the same writes in every response. The number is
-/// chosen so that each order of magnitude is equally likely.
+/// Otherwise, a member that rejects the oldest writes would be sent the same writes in every response. The number of
+/// writes moved to the front is random, and each order of magnitude is equally likely.
 fn start_with_newest<P>(cx: &mut Cx<'_, P>, ranges: &mut SmallVec<[Range; 2]>) {
     let (writer, first, last) = ranges[0];
     let Some(magnitudes) = (last - first).checked_ilog2() else { return };
@@ -126,8 +126,8 @@ impl<P: Peer> KvState<P> {
         self.withdraw_answers(from.addr, Span { after: page.after, through: end });
         let mut ranges: SmallVec<[Range; 2]> = SmallVec::new();
         let size = |runs: &[(u64, u64)]| runs.iter().fold(0_u64, |sum, run| sum.saturating_add(run.1 - run.0 + 1));
-        // `lacking` counts the writes that this node is missing, and `lacks` holds the lowest and highest of their
-        // writers.
+        // `lacking` counts the writes that this node is missing. `lacks` holds the first and last writer, in sort
+        // order, that has such writes.
         let (mut lacking, mut lacks, mut more) = (0_u64, None, false);
         let mut lack = |writer: Identity, runs: &[(u64, u64)]| {
             if !runs.is_empty() {
@@ -191,8 +191,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Queues a response with the ranges of writes that the sender of a context page is missing. `more` means that it
-    /// is missing further ranges too.
+    /// Queues a response with the ranges of writes that the sender of a context page is missing. `more` means that the
+    /// sender is also missing other ranges.
     fn answer_page(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -235,8 +235,8 @@ impl<P: Peer> KvState<P> {
         Target { lane, row, ..Target::to(to.clone()) }
     }
 
-    /// Checks a page of another member's causal context for writes under this node's id that this node never made. Also
-    /// records the acknowledgements that the page implies for writes that the application is waiting on.
+    /// Checks whether a page of another member's causal context lists writes that carry this node's id but that this
+    /// node never made. The page also counts as an acknowledgement of any awaited writes that it lists.
     fn inspect_page(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         for seen in page.writers.iter() {
             let last = seen.runs().last().map_or(0, |run| run.1);

@@ -103,7 +103,7 @@ struct Asked {
     writes: usize,
     /// When to send the next request.
     due: Instant,
-    /// Number of requests sent to the member since it was last sent new writes.
+    /// Number of requests sent to the member since new writes were last sent to it.
     tries: u32,
     /// Whether a request is outstanding.
     open: bool,

@@ -55,7 +55,7 @@ pub(in crate::kv) struct Report {
     exchange: Cost,
 }
 
-/// A difference: the key's latest writes on both members, and the last round in which the other member sent the key.
+/// A key that differs: its latest writes on both members, and the last round in which the other member sent it.
 #[derive(Debug, Default)]
 struct KeyDifference {
     here: Vec<Version>,
@@ -71,7 +71,7 @@ struct Round {
     /// Minimum number of keys expected from the other member. `named` counts those that have arrived.
     expected: usize,
     named: usize,
-    /// Whether reconciliation found a differing range in which the other member's number of keys is unknown.
+    /// Whether reconciliation found a differing range without learning how many keys the other member has in it.
     is_open: bool,
     wants: Vec<Want>,
     tries: u8,
@@ -147,8 +147,8 @@ impl Report {
         Some(self.differences.entry(key.clone()).or_default())
     }
 
-    /// Completes the report's list of the other member's versions of each large key, by adding the concurrent values
-    /// (siblings) that the member sent separately.
+    /// Adds the concurrent values (siblings) that the other member sent separately to the report, so that it lists all
+    /// of that member's versions of each large key.
     fn add_siblings(&mut self, store: &Store) {
         for dot in self.announced.iter() {
             let found = store.find(&dot.into()).filter(|(_, item)| sibling(item, dot).is_some());

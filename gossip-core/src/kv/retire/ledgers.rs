@@ -22,8 +22,8 @@ use crate::kv::{KvMut, KvState, Scope, WriteOptions};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// A ledger (the compacted counter totals of retired writers) records its own age, which only advances when it is
-/// rewritten. A ledger that has reached its size limit is therefore still rewritten at this interval.
+/// The interval at which a full ledger (the compacted counter totals of retired writers) is rewritten. The rewrite is
+/// needed because a ledger records its own age, which only advances when it is rewritten.
 const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// Each member adds a random delay before rewriting a full ledger, so that members rarely do so concurrently. The
 /// maximum delay is this duration times the number of live members. Concurrent ledgers are merged after this duration.
@@ -46,7 +46,7 @@ fn is_near_size_limit<P>(cx: &Cx<'_, P>, tracked: &TrackedKey) -> bool {
     tracked.value_bytes - uncounted > max_value(cx) / 4 * 3
 }
 
-/// Returns how many bytes of departed writers' totals must accumulate before it is worth rewriting the whole ledger.
+/// Returns the size, in bytes, that the totals of departed writers must reach to justify rewriting the whole ledger.
 fn batch_bytes<P>(cx: &Cx<'_, P>) -> usize {
     (max_value(cx) / 4).min(2048).min(max_ledger_bytes(cx.config) / 4)
 }
@@ -160,8 +160,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Whether this node should now compact the counter totals of departed writers into the key's ledger. A ledger may
-    /// take seconds to propagate, so each member uses a randomised threshold to avoid many members writing the same
-    /// one.
+    /// take seconds to propagate, so each member uses a randomised threshold to make duplicate ledgers unlikely.
     fn is_ledger_due(&self, cx: &Cx<'_, P>, tracked: &TrackedKey, census: &Census) -> bool {
         let draw = u32::from(self.salts.first.wrapping_mul(tracked.revision as u16 | 1));
         let turn = TURN_PER_MEMBER * cx.table.live().len() as u32 * draw / (1 << 16);
@@ -181,8 +180,8 @@ impl<P: Peer> KvState<P> {
             return true;
         }
 
-        // A ledger records its own age, and each rewrite adds the time for which the rewriting member has known the
-        // ledger. A recently started member would add too little, so it uses the highest threshold and leaves the
+        // A ledger records its own age, and each rewrite increases that age by how long the writing member has known
+        // the ledger. A recently started member would add too little, so it uses a higher threshold and leaves the
         // rewrite to others.
         let is_new_member = tracked.since < self.retirement.started_at + RESTART_TIME;
         let half = batch_bytes(cx) / 2;

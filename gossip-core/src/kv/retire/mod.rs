@@ -95,7 +95,7 @@ struct TrackedKey {
 #[derive(Debug, Default)]
 pub(super) struct RetirementState {
     started_at: Instant,
-    /// The earliest time of the next check for writers to retire. No timer is set for it.
+    /// The earliest time at which to look for writers to retire again. No timer is set for it.
     check_at: Instant,
     pub(super) version_check: VersionCheck,
     /// The highest retirement record number that this node knew at `sampled_at`, including records restored from disk.
@@ -110,8 +110,8 @@ pub(super) struct RetirementState {
     /// The last writer whose keys were scanned for small counters.
     #[cfg(feature = "values")]
     scan_cursor: Option<crate::Identity>,
-    /// The members that have joined since this node first saw a compacted counter (a ledger), and whether each runs
-    /// version 0.1.3 or older and so cannot decode one. The value is `None` until the member reports its version.
+    /// The members that have joined since this node first saw a ledger (compacted counter totals). The value is true if
+    /// the member runs version 0.1.3 or older, which cannot decode ledgers, and `None` until it reports its version.
     #[cfg(feature = "values")]
     joiners: BTreeMap<crate::Identity, Option<bool>>,
 }

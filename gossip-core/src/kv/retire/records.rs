@@ -205,7 +205,7 @@ impl RecordBuilder {
         HEADER_BYTES + self.len > max_len || self.runs.len() == MAX_RUNS
     }
 
-    /// Encodes the record, numbering it after all existing `records`.
+    /// Encodes the record, with a higher number than any in `records`.
     pub(super) fn finish(&self, records: &Records) -> Vec<u8> {
         let mut bytes = Vec::new();
         let put: &mut dyn FnMut(&[u8]) = &mut |piece| bytes.extend_from_slice(piece);

@@ -23,10 +23,11 @@ const QUERY_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of probe intervals between samples of the latest retirement record's number (see `sample_records`). This
 /// leaves a member more than enough time to catch up between samples.
 const SAMPLE_PROBES: u32 = 600;
-/// Selects the few members that look for older software versions in the cluster before any key needs compacting.
+/// The threshold that selects which members check the cluster for older software versions in advance, before any key
+/// needs compacting.
 ///
-/// Each member delays its checks for writers to retire by a random offset, and is selected if that offset is below this
-/// many milliseconds. In a large cluster, that applies to about eight members.
+/// Each member adds a random delay to its retirement checks, and is selected if that delay is below this many
+/// milliseconds. In a large cluster, about eight members are selected.
 const EARLY_TURN_MS: u64 = 8192;
 /// Maximum number of departed writers whose retirement is deferred because this node cannot prove that all of their
 /// writes were superseded.
@@ -143,8 +144,8 @@ impl<P: Peer> KvState<P> {
             return false;
         }
 
-        // Detect members that run an older version well before a key needs to be compacted into a ledger, which they
-        // cannot decode. By then they may be unreachable.
+        // Detect members that run an older version, which cannot decode ledgers, well before any key needs a ledger. By
+        // the time one is needed, those members may be unreachable.
         let expects_ledger = is_sample_due
             && self.retirement.largest(|tracked| tracked.ledger_bytes) == 0
             && self.retirement.largest(|tracked| tracked.value_bytes) > cx.config.kv.max_value / 2;
@@ -160,7 +161,7 @@ impl<P: Peer> KvState<P> {
         has_work
     }
 
-    /// Returns a new retirement record if enough departed writers are no longer referenced by any key.
+    /// Returns a new retirement record if there are enough departed writers that no key references any more.
     fn next_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
         let referenced = self.store.referenced_writers();
         // Retire at least two writers. Writing the record makes this node an active writer, so retiring only one might
@@ -172,8 +173,8 @@ impl<P: Peer> KvState<P> {
 
         let me = self.writer_identity(*cx.me);
         let max_len = cx.config.kv.max_value.min(cx.budget.value);
-        // A new member treats every write in a retirement record as superseded. If this node cannot prove that for one
-        // of a writer's writes, exclude the writer for as long as capacity allows.
+        // A new member treats every write in a retirement record as superseded. While capacity allows, leave out any
+        // writer with a write that this node cannot prove was superseded.
         let keeps_doubted =
             !self.is_low_on_writer_slots(cx) && self.context.writers() < referenced + MAX_DOUBTED_WRITERS;
         let mut builder = RecordBuilder::default();
@@ -195,8 +196,8 @@ impl<P: Peer> KvState<P> {
         (needed == 0 && !builder.is_empty()).then(|| Blob::from(&*builder.finish(&self.context.records)))
     }
 
-    /// Returns the oldest retirement record without a TTL, if it should now be set to expire. This is the case if there
-    /// are too many records, or if the later records already list as many writers as this node's limit on writers.
+    /// Returns the oldest retirement record without a TTL, if it should now be given one. That is the case if there are
+    /// too many records, or if the newer records alone list enough writers to reach this node's writer limit.
     fn surplus_record(&self, cx: &Cx<'_, P>) -> Option<Blob> {
         let mut oldest: Option<&Record> = None;
         let mut records = 0;

@@ -73,11 +73,11 @@ const BULK_BYTES_DIVISOR: usize = 16;
 /// a large import.
 const BULK_PAUSE_INTERVALS: u32 = 2;
 
-/// Maximum number of unsent writes that a node keeps for broadcasting while it knows no other live member. If there are
+/// Maximum number of unsent writes that a node holds for broadcast while it knows of no other live member. If there are
 /// more, they are all left to anti-entropy.
 const MAX_UNSENT_WHILE_ALONE: u64 = 32;
 
-/// Tracks which of this node's writes have been broadcast, and when the next ones may be.
+/// Tracks which of this node's writes have been broadcast, and when the next broadcast is allowed.
 #[derive(Debug)]
 pub(in crate::kv) struct BroadcastProgress {
     /// The identity under which this node makes the tracked writes.
@@ -90,7 +90,7 @@ pub(in crate::kv) struct BroadcastProgress {
     bucket_empty_at: Instant,
 }
 
-/// An encoded broadcast message with writes of this node.
+/// An encoded broadcast message that carries this node's writes.
 pub(in crate::kv) struct DeltaMessage {
     pub(in crate::kv) payload: Vec<u8>,
     /// The counter of the last write that the message covers.
@@ -111,8 +111,8 @@ impl BroadcastProgress {
         write.writer == self.writer && write.counter > self.sent_through
     }
 
-    /// Resets the progress if this node now writes under a different identity, `writer`, whose writes up to
-    /// `previous_counter` count as sent. Unsent writes of the old identity are left to anti-entropy.
+    /// Resets the progress if this node's writer identity has changed to `writer`. The new identity's writes up to
+    /// `previous_counter` count as sent, and the old identity's unsent writes are left to anti-entropy.
     pub(in crate::kv) fn reset_if_new_writer(&mut self, writer: Identity, previous_counter: u64) {
         if self.writer != writer {
             *self = Self { sent_through: previous_counter, ..Self::new(writer) };
@@ -243,8 +243,8 @@ impl<P: Peer> KvState<P> {
         for (_, key, item) in self.store.written(writer, sent_through + 1, last_counter) {
             let size = key.name().len() + item.size();
             if size >= mtu {
-                // This key is too large for a datagram, so the backlog is not one of small writes. `next_message`
-                // encodes such a key in a long message.
+                // Bulk messages are only for small writes, and this key is too large for a datagram. `next_message`
+                // encodes it in a long message instead.
                 return None;
             }
             backlog_bytes += size;
@@ -347,7 +347,7 @@ impl<P: Peer> KvState<P> {
             }
             let origin_addr = origin.addr.clone();
 
-            // Both calls schedule anti-entropy with the message's origin. `context` is the set of writes seen here.
+            // If this node is missing earlier writes, schedule anti-entropy with the message's origin.
             if depends_on_missing_writes {
                 self.on_fingerprint_mismatch(cx, &origin_addr);
             }

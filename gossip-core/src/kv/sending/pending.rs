@@ -31,7 +31,7 @@ pub(in crate::kv) struct PendingChanges {
 #[derive(Debug)]
 struct PendingChange {
     writer: Identity,
-    /// The counter of the writer's oldest unsent write, to any key, when tracking of this key started.
+    /// The counter of the writer's oldest unsent write (to any key) at the time that tracking of this key started.
     first_counter: u64,
     /// The counter of the writer's latest write to this key.
     last_counter: u64,
@@ -41,7 +41,7 @@ struct PendingChange {
     removed: BTreeSet<Dot<Identity>>,
 }
 
-/// The state of a large item before a write, as far as [`PendingChanges`] needs it.
+/// The parts of a large item's state before a write that [`PendingChanges`] needs to track the change.
 pub(in crate::kv) struct PreviousState {
     heads: SmallVec<[Dot<Identity>; 2]>,
     dots: SmallVec<[Dot<Identity>; 2]>,

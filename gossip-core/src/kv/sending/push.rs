@@ -154,7 +154,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Queues packets with rumours for random members, if the send timer has expired.
+    /// Queues rumour packets for randomly chosen members if the send timer has expired.
     pub(in crate::kv) fn push_if_due(&mut self, cx: &mut Cx<'_, P>) {
         if self.push_at.is_none_or(|at| at > cx.now) || Self::uses_broadcast(cx) {
             return;
