@@ -40,7 +40,7 @@ pub(crate) struct LastHop<'a, P> {
     pub(crate) from: &'a P,
     /// The link to that member, if it is a neighbour.
     pub(crate) slot: Option<LinkSlot>,
-    /// Whether the message was pushed along a link. False if this node pulled it, or if it was sent outside any link.
+    /// Whether the message was pushed over a link. False if this node pulled it, or if the sender did not use a link.
     pub(crate) pushed: bool,
 }
 
@@ -95,8 +95,8 @@ impl<P: Peer> Broadcast<P> {
                 // Most neighbours already have a message this old, unless a partition has just healed. Send only the
                 // id, so that a neighbour can request the message if necessary.
                 self.offer(cx, index, holders);
-                // No neighbour pushed this message in the time since its publication, so links that have been silent
-                // for that long may be dead.
+                // No neighbour has pushed this message since it was published, so links that have been silent for that
+                // long may be dead.
                 self.check_silent_links(cx, elapsed);
             } else {
                 self.push(cx, class, index, holders);
@@ -138,8 +138,8 @@ impl<P: Peer> Broadcast<P> {
             origin: origin_short_name,
             age,
             late: elapsed >= settled_after && self.was_member_at(cx.now.saturating_sub(elapsed)),
-            // Wait this long unless the origin itself confirms the loss. That other members lack a message proves
-            // nothing, because they may be partitioned from the origin too.
+            // Wait this long unless the origin itself confirms the loss. Other members cannot confirm it, because they
+            // may be partitioned from the origin too.
             give_up_after: if cx.config.broadcast.repair { retention.history } else { MISSING_MESSAGE_TIMEOUT },
         };
         let Accepted { inserted, given_up, gap } = self.log.accept(cx.now, &retention, &incoming, message)?;
@@ -154,7 +154,7 @@ impl<P: Peer> Broadcast<P> {
         Some((inserted.index, ShortId::of(origin_short_name, id.sequence)))
     }
 
-    /// Whether a message only describes a large payload, which is transferred separately in parts.
+    /// Whether a message carries a manifest, the description of a large payload that is transferred separately.
     pub(super) fn is_manifest(&self, index: HistoryIndex) -> bool {
         self.log.history.get(index).is_some_and(Message::is_in_parts)
     }

@@ -190,10 +190,10 @@ impl Message {
 pub(crate) enum StoredMessage {
     /// The message, and when it expires.
     Content(Message, Option<Instant>),
-    /// The message has expired or been replaced or cancelled. If `back` is not 0, this is instead a cancellation of the
-    /// message `back` sequence numbers earlier.
+    /// The message has expired or been replaced or cancelled. If `back` is not 0, the entry is instead a cancellation,
+    /// and `back` is the distance in sequence numbers to the message that it cancels.
     Withdrawn { id: MessageId, class: Class, back: u64 },
-    /// The sender omitted the content, because it knew of no subscriber to the topic in this direction.
+    /// The sender omitted the content, because it knew of no subscriber to the topic at or beyond this node.
     LeftOut { id: MessageId, class: Class, topic: TopicHash },
 }
 
@@ -217,7 +217,8 @@ impl StoredMessage {
         }
     }
 
-    /// Whether the message has or had content for the application. Topics that begin with a zero byte are reserved.
+    /// Whether this is an application message. Withdrawn messages do not count, nor do those on reserved topics, which
+    /// begin with a zero byte. A message whose content was omitted by topic filtering does count.
     pub(crate) fn is_for_application(&self) -> bool {
         match self {
             Self::Content(message, _) => message.topic().first() != Some(&0),

@@ -145,8 +145,8 @@ pub(crate) enum Intent {
     },
     /// The digest of messages that origins published before they restarted.
     FormerDigest,
-    /// Asks a member for those of its *heads* that differ from this node's. A head holds the first and last sequence
-    /// numbers of one origin. `Heads` is the response.
+    /// Asks a member for the *heads* that differ from this node's. A head holds the first and last sequence numbers of
+    /// one origin. The response is `Heads`.
     HeadRequest,
     Heads(exchange::Response),
     /// The hash of this node's recent messages, which the receiver compares with its own.
@@ -215,13 +215,13 @@ pub(crate) struct Broadcast<P> {
     last_ordered: Option<MessageId>,
     last_sent: LastSent,
     walk: Walk<P>,
-    /// The last time that a pull request found the queue of responses empty. Used to detect that this node cannot keep
+    /// When a pull request last arrived while the response queue was empty. Used to detect that this node cannot keep
     /// up with pull requests.
     answers_queued_since: Instant,
     /// Limits the rate at which missed messages are requested.
     pull_rate_limit: Pacing,
-    /// When this node last sent `Drop` to a member that mistook it for a neighbour, and which member that was. This
-    /// avoids sending one `Drop` for every section of the same packet.
+    /// When this node last sent `Drop` to a member that mistook this node for a neighbour, and that member's index.
+    /// This avoids sending one `Drop` for every section of the same packet.
     last_rejected: Option<(Instant, MemberIndex)>,
     bulk: Bulk<P>,
     /// Received messages for the key-value store, which travel under a reserved topic.
@@ -314,7 +314,8 @@ impl<P: Peer> Broadcast<P> {
         cx.stats.broadcast_expired += self.log.history.expire(cx.now);
         self.handle_order_timeouts(cx);
         if cx.config.broadcast.mode != BroadcastMode::Tree {
-            // A round of gossip is skipped while packets are queued, so it must begin before the calls below queue any.
+            // Begin the gossip round before the calls below queue any packets, because a round is skipped while packets
+            // are queued.
             self.begin_round(cx);
             self.handle_receipt_timeouts(cx);
             return self.fetch(cx);

@@ -35,7 +35,7 @@ struct Buffered {
 #[derive(Debug, Default)]
 pub(crate) struct ReorderBuffer {
     waiting: BTreeMap<MessageId, Buffered>,
-    /// Pairs of a missing dependency and a message that is waiting for it.
+    /// Pairs of `(missing dependency, message waiting for it)`.
     dependents: BTreeSet<(ShortId, MessageId)>,
     due: BTreeSet<(Instant, MessageId)>,
     bytes: usize,
@@ -188,8 +188,8 @@ impl<P: Peer> Broadcast<P> {
         self.release_dependents(cx, short);
     }
 
-    /// Marks the message `short` as resolved, because it has been delivered or never will be. Then delivers the
-    /// buffered messages that have no other unresolved dependency.
+    /// Marks a dependency as resolved, because it has been delivered or never will be. Then delivers the buffered
+    /// messages that have no other unresolved dependency.
     pub(super) fn release_dependents(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
         if self.order.dependents.is_empty() {
             return;
@@ -240,8 +240,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Hands a message to the application. Messages of reserved topics are for the key-value store, if this node has
-    /// one.
+    /// Delivers a message to the application. Messages on reserved topics go to the key-value store instead, if this
+    /// node has one.
     pub(super) fn report(&mut self, cx: &mut Cx<'_, P>, message: Message) {
         if message.topic().first() != Some(&0) {
             cx.events.push(Event::Broadcast(message));

@@ -34,7 +34,7 @@ enum OutgoingContent<'a> {
     Manifest(&'a [u8]),
 }
 
-/// Returns the maximum length of topic and payload together for a message that fits into one datagram.
+/// Returns the maximum combined length of topic and payload that fits into one datagram.
 pub(crate) fn max_len(mtu: usize) -> usize {
     mtu.saturating_sub(MESSAGE_OVERHEAD)
 }
@@ -114,7 +114,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Numbers and encodes a message, stores it in the history, and starts to spread it.
+    /// Assigns a sequence number to a message, encodes it, stores it in the history, and starts broadcasting it.
     fn send(
         &mut self,
         cx: &mut Cx<'_, P>,

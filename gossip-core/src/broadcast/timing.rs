@@ -14,11 +14,12 @@ const MIN_PROPAGATION_TIME: Duration = Duration::from_millis(100);
 /// Upper bound of [`propagation_time`], regardless of the RTT.
 pub(crate) const MAX_PROPAGATION_TIME: Duration = Duration::from_secs(10);
 
-/// Minimum time for which a message counts as recent. In most clusters, so few messages are published in this time that
-/// all their ids can be listed.
+/// Minimum time for which a message counts as recent. Most clusters publish few enough messages in this time that all
+/// their ids can be listed.
 const MIN_RECENT: Duration = Duration::from_secs(4);
 
-/// Returns how long a message may take to reach all members. After that, a member without it has missed it.
+/// Returns how long a message may take to reach all members. A member that does not have the message by then has missed
+/// it.
 pub(crate) fn propagation_time<P: Peer>(table: &Table<P>) -> Duration {
     (table.typical_round_trip() * ROUND_TRIPS_TO_REACH_ALL).clamp(MIN_PROPAGATION_TIME, MAX_PROPAGATION_TIME)
 }
@@ -34,7 +35,7 @@ pub(crate) fn settled_after<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     after
 }
 
-/// Returns how much members may disagree about a message's age, since they receive it at different times.
+/// Returns how far members' estimates of a message's age may differ, because they receive it at different times.
 pub(crate) fn skew(settled_after: Duration) -> Duration {
     settled_after * 3 / 8
 }
@@ -50,8 +51,8 @@ pub(crate) fn retention_time_given<P: Peer>(cx: &Cx<'_, P>, settled_after: Durat
     cx.config.broadcast.history.max(settled_after * 8)
 }
 
-/// Returns how long a message counts as recent, which exceeds its propagation time. Recent messages are announced by
-/// id, for example to a new neighbour.
+/// Returns how long a message counts as recent. This is longer than the propagation time. Recent messages are announced
+/// by id, for example to a new neighbour.
 pub(crate) fn recent<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     recent_given(settled_after(cx))
 }

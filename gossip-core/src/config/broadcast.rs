@@ -84,8 +84,8 @@ pub struct BroadcastConfig {
     pub max_neighbours: usize,
     /// Number of random members whose round-trip time is measured to find nearby neighbours: 8 to 1 024, default 64.
     pub candidates: usize,
-    /// How old a message must be before anti-entropy includes it, because newer messages may still be in flight. On
-    /// high-latency networks, the node doubles this delay as often as necessary. Default 400 ms.
+    /// Minimum age of the messages that anti-entropy covers. Newer messages may still be in flight. On high-latency
+    /// networks, the node doubles this delay as often as necessary. Default 400 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub announce_after: Duration,
     /// How long messages are cached for members that missed them. The effective value is at least 8 times the effective

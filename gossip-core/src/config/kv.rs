@@ -32,8 +32,8 @@ pub struct KvConfig {
     /// Maximum size of a value in bytes: 64 to 1 048 576, default 65 536. For other CRDT types it is an approximate
     /// limit on the key's state. Values that do not fit in a datagram are sent in parts.
     pub max_value: usize,
-    /// Prefixes of the shared keys that an empty node downloads first: at most 16 of up to 64 bytes each, none by
-    /// default.
+    /// Prefixes of the shared keys that a node with an empty store downloads first. You can list up to 16 prefixes of
+    /// at most 64 bytes each. The default is none.
     pub priority: Vec<String>,
     /// Maximum number of entries from all members, excluding tombstones: at least 16, default 1 048 576.
     ///
@@ -41,8 +41,8 @@ pub struct KvConfig {
     /// requested again once there is capacity. Restoring a snapshot ignores the limit. Set reconciliation uses another
     /// four bytes per entry, between 1 KiB and 32 KiB in total.
     pub max_entries: usize,
-    /// How many more writers than `membership.max_members` the store can track: at least 16, default 65 536. Each
-    /// generation of a member is a separate writer and uses about 100 bytes.
+    /// Number of writers that the store can track in addition to `membership.max_members`: at least 16, default 65 536.
+    /// Each generation of a member is a separate writer and uses about 100 bytes.
     ///
     /// At the limit, the first write of a new generation fails with `TooManyWriters`. A departed writer is retired once
     /// no key holds its values. Each counter key may use up to `32 * max_writers` bytes for the contributions of

@@ -35,8 +35,9 @@ pub struct MembershipConfig {
     /// eight times `probe_interval`, so that members do not remain unaware of each other for too long.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub sync_interval: Duration,
-    /// The interval at which the node tries to reach one member that is down and, if it has no live peers, one of its
-    /// contacts (seed nodes). The effective interval is never shorter than the response timeout. Default 4 s.
+    /// The interval between reconnection attempts. In each attempt, the node tries to reach one member that is down. If
+    /// the node has no live peers, it also tries one of its contacts (seed nodes). The effective interval is never
+    /// shorter than the response timeout. Default 4 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub reconnect_interval: Duration,
     /// The retry interval for join requests to each contact. If no contact responds, it backs off to four times this

@@ -30,8 +30,8 @@ const MAX_WINDOWS: usize = 16;
 pub struct Limits {
     /// Number of events of each kind that are buffered even for a slow reader.
     pub events: usize,
-    /// Maximum size in bytes of the queued events of one kind during a burst. Up to this size, the queue accepts more
-    /// than `events` events if the reader is keeping up or is applying backpressure to publishers.
+    /// Maximum size in bytes of the queued events of one kind during a burst. Up to this size, the queue may exceed the
+    /// `events` limit if the reader is keeping up or is applying backpressure to publishers.
     pub burst_bytes: usize,
     /// Hard limit on the total size in bytes, if the node has a memory budget.
     pub bytes: Option<usize>,
@@ -64,7 +64,7 @@ struct Entry<P> {
 struct Account {
     events: usize,
     bytes: usize,
-    /// The details of each gap of dropped events that is still in the queue.
+    /// The details of the dropped events, with one entry for each loss marker that is still in the queue.
     losses: VecDeque<Loss>,
     /// Whether the last entry of this kind is a loss marker (a placeholder for dropped events). If so, further drops
     /// are added to that marker.
@@ -209,7 +209,7 @@ impl<P> EventQueue<P> {
         self.unread.take_arrears(now, if is_half_full { 0 } else { self.limits.events })
     }
 
-    /// Whether an event with `content` bytes would be queued.
+    /// Whether the queue would accept an event whose content has the given size in bytes.
     pub(crate) fn has_room(&self, kind: Kind, content: usize) -> bool {
         let Account { events, bytes, is_shedding, .. } = self.accounts[kind as usize];
         let is_below_limit = if is_shedding { events <= self.limits.events / 2 } else { events < self.limits.events };
@@ -261,7 +261,7 @@ impl<P> EventQueue<P> {
     }
 
     /// Evicts queued key or membership changes once later ones have been dropped, because the reader must then reload
-    /// the full state anyway. If a queue is never read, this limits it to `limits.events` entries plus the loss marker.
+    /// the full state anyway. This limits a queue that is never read to `limits.events` entries plus the loss marker.
     fn drop_outdated(&mut self, kind: Kind) {
         while !self.was_emptied && self.accounts[kind as usize].is_shedding {
             let all: usize = self.accounts.iter().map(|account| account.events).sum();

@@ -87,7 +87,7 @@ pub enum MemberUpdate<P> {
 #[derive(Debug)]
 pub struct MemberView<P> {
     seen: BTreeMap<NodeId, LiveMember<P>>,
-    /// The id of the live member, if any, at each index of the member table, as of the last refresh.
+    /// For each index of the member table, the id of the live member that was there at the last refresh, if any.
     rows: Vec<Option<NodeId>>,
     /// The identity of the node that the member table belongs to, and the table's revision, as of the last refresh.
     revision: Option<(Identity, u64)>,

@@ -63,8 +63,8 @@ pub(super) struct Body {
     /// Whether any member may request any part. The publisher first offers each part to a single partner
     /// (super-seeding), and sets this flag when that phase ends, normally because every part has been requested.
     pub(super) open: bool,
-    /// When the payload was added. At the publisher, this also starts the timeout for super-seeding, and each newly
-    /// requested part resets it while there are parts left to offer.
+    /// When the payload was added. At the publisher, the super-seeding timeout is measured from this time. While there
+    /// are parts left to offer, the first request for each part resets it.
     pub(super) since: Instant,
     /// When a member last requested the payload, or when a part of the payload last arrived.
     pub(super) touched: Instant,
@@ -234,8 +234,8 @@ impl Body {
         !self.is_complete() && (!self.is_corrupt || self.sole_source.is_some_and(|(sole_source, _)| sole_source == of))
     }
 
-    /// Whether the payload is incomplete and the wait for a neighbour to push it is over, so that its parts should be
-    /// requested from other members.
+    /// Whether to request this payload's parts from other members. True if the payload is still incomplete and this
+    /// node has stopped waiting for a neighbour to push it.
     pub(super) fn is_asked_for(&self, now: Instant) -> bool {
         !self.is_complete() && now >= self.ask_at
     }
@@ -273,8 +273,8 @@ impl Body {
         self.sole_source.take_if(|(sole_source, _)| *sole_source == partner);
     }
 
-    /// Chooses a part to request from partner `of`. Examines a few candidates, searching from the random position
-    /// `start`, and returns the one that the fewest partners have.
+    /// Chooses a part to request from the given partner, rarest first. Examines a few candidates from the random
+    /// position `start`, and returns the one that the fewest partners have.
     pub(super) fn choose(&self, of: PartnerSlot, start: usize) -> Option<u32> {
         let held = self.held_by(of)?;
         let (held, have, asked) = (held.words(), self.have.words(), self.asked.words());

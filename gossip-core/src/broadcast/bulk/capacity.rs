@@ -21,8 +21,8 @@ use crate::wire::broadcast::ShortId;
 pub(super) const IDLE: Duration = Duration::from_secs(10);
 /// Interval at which a receiver reminds origins of the payloads that it still needs.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(2);
-/// A deferred download from partners starts only while fewer than this many are running. For a newly published payload,
-/// the limit is twice as high.
+/// Limit on concurrent downloads from partners, checked before a deferred download starts. For a newly published
+/// payload, the limit is twice as high.
 pub(super) const MAX_FETCHING: usize = 256;
 /// How long a cached payload must go unrequested before it may be evicted, in multiples of [`base_timeout`].
 const CACHED_IDLE_TIMEOUTS: u32 = 4;
@@ -193,8 +193,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Frees space for publishing by deferring unavailable downloads: their origin has departed, and no member has
-    /// offered them for a long time.
+    /// Frees space for publishing by moving downloads to the backlog if their origin has departed and no member has
+    /// offered their parts for a long time.
     ///
     /// They would otherwise cycle between the backlog and the store, keeping the store full until they time out.
     fn defer_unavailable(&mut self, cx: &mut Cx<'_, P>, len: usize) {

@@ -26,8 +26,8 @@ const MAX_PENDING: usize = 1 << 16;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before querying a neighbour for a missing confirmation, in multiples of [`base_timeout`].
 const QUERY_TIMEOUTS: u32 = 4;
-/// How long a neighbour is still expected to confirm payloads after its link leaves the tree. While the neighbour is
-/// changing parents, it could miss a manifest from both the old and the new parent.
+/// How long a neighbour is still expected to confirm payloads after its link leaves the tree. A neighbour that is
+/// changing parents might not receive a manifest from either of them.
 const FORMER_BRANCH: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]

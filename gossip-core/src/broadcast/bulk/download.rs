@@ -27,8 +27,8 @@ use crate::wire::{Item as _, Writer, tag};
 const PARTNERS: usize = 10;
 /// Maximum number of download partners in this node's zone, if it has one.
 const LOCAL_PARTNERS: usize = 6;
-/// Number of extra partners allowed for bringing payloads into a zone. These are publishers, neighbours that push
-/// parts, and the zone's gateway (the member that downloads from other zones).
+/// Number of extra download partners allowed so that payloads can enter a zone. The extra partners are publishers,
+/// neighbours that push parts, and the zone's gateway (the member that downloads from other zones).
 const SOURCES: usize = 4;
 /// Interval at which a responsive partner is asked which parts it has, as a multiple of the typical response timeout.
 const POLL_TIMEOUTS: u32 = 8;
@@ -98,8 +98,8 @@ impl<P: Peer> Bulk<P> {
 
     /// Decides which payloads to fetch from other zones.
     ///
-    /// The first members in the zone's ranking also download directly from the publisher or from the zone's gateway
-    /// (the member that fetches from other zones), because those two are the first to have the payload.
+    /// The top-ranked members of the zone also download directly from the publisher or from the zone's gateway (the
+    /// member that fetches from other zones), because those two are the first to have the payload.
     pub(super) fn choose_sources(&mut self, cx: &mut Cx<'_, P>) {
         let mut last_source = None;
         for at in 0..self.bodies.active_len() {
@@ -244,8 +244,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Fills a partner's congestion window with part requests. Unless `now` is set, small batches are held back, and
-    /// payloads for which the last call found no part to request are skipped.
+    /// Fills a partner's congestion window with part requests. Unless the `now` flag is set, this holds back small
+    /// batches and skips payloads that had no part to request on the previous call.
     pub(super) fn request_parts(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, now: bool) {
         let shared_room = self.downlink.parts().saturating_sub(self.parts_in_flight());
         let Some(partner) = self.partners.get_mut(slot).filter(|partner| partner.is_source) else { return };

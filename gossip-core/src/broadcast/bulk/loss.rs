@@ -44,9 +44,9 @@ impl Jitter {
     }
 }
 
-/// Extends the timeout for pushed parts beyond what jitter explains, because a neighbour with a slow uplink interleaves
-/// parts for several receivers. Like RACK's reordering window (RFC 8985 §6.2), it grows after each spurious request and
-/// shrinks again over time.
+/// Backoff for the timeout of pushed parts. Jitter alone gives too short a timeout, because a neighbour with a slow
+/// uplink interleaves parts for several receivers. Like RACK's reordering window (RFC 8985 §6.2), the backoff grows
+/// after each spurious request and shrinks again over time.
 #[derive(Debug, Default)]
 pub(super) struct PushBackoff {
     backoff_exponent: u8,
@@ -70,8 +70,8 @@ impl PushBackoff {
         }
     }
 
-    /// Returns the timeout for a pushed part: `reorder_window`, which is enough on a fast path, multiplied by the
-    /// current backoff. Backoff raises the result above `timeout` only after several spurious requests.
+    /// Returns the timeout for a pushed part, which is `reorder_window` multiplied by the current backoff. On a fast
+    /// path, no backoff is needed. Backoff raises the result above `timeout` only after several spurious requests.
     pub(super) fn wait(&self, reorder_window: Duration, timeout: Duration) -> Duration {
         (reorder_window * (1 << self.backoff_exponent))
             .min(timeout.max(reorder_window) * (1 << (self.backoff_exponent / 2)))
@@ -100,7 +100,8 @@ impl MinTimeout {
 
 impl PartRequest {
     /// Returns when to declare the part lost. Parts normally arrive in request order, so an overtaken part is lost once
-    /// the reordering window has passed. For other parts, each arrival restarts the timer.
+    /// the reordering window has passed. If the part has not been overtaken, its timer restarts whenever another part
+    /// arrives.
     fn lost_at(&self, last_part_at: Instant, reorder_window: Duration, min_timeout: &MinTimeout) -> Instant {
         let wait = if self.pushed { self.wait } else { self.wait.max(min_timeout.0) };
         self.overtaken.map_or(self.at.max(last_part_at) + wait, |at| at + reorder_window)
@@ -156,7 +157,7 @@ impl<P: Peer> Bulk<P> {
         if !asked.pushed && (asked.overtaken.is_some() || asked.again) {
             self.downlink.on_loss(cx.now, asked.at, in_flight);
         }
-        // One lost request makes all its parts time out, so increase the backoff only once for them.
+        // When a request is lost, all the parts in it time out. Increase the backoff only once per request.
         if asked.overtaken.is_none() && !asked.pushed && asked.at >= partner.backed_off_at {
             partner.backoff_exponent = (partner.backoff_exponent + 1).min(MAX_DOUBLINGS);
             partner.backed_off_at = cx.now;

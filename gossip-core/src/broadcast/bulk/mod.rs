@@ -224,7 +224,7 @@ impl<P: Peer> Bulk<P> {
         self.partners.iter().next().is_some()
     }
 
-    /// Whether [`Self::follow`] has work even without new messages, or there are results to report.
+    /// Whether there are results to report, or [`Self::follow`] needs to run even though no new messages have arrived.
     #[inline]
     fn has_work(&self) -> bool {
         let has_outcomes = !self.complete.is_empty() || !self.lost.is_empty() || !self.confirmations.changed.is_empty();
@@ -343,8 +343,8 @@ impl<P: Peer> Bulk<P> {
         self.next_tick = if busy { Some(cx.now + period) } else { (!self.bodies.is_empty()).then_some(self.forget_at) };
     }
 
-    /// Whether no transfer is likely to make progress: all received parts have been announced, and no download has
-    /// advanced for at least `IDLE`.
+    /// Whether transfers are idle: all received parts have been announced, and no download has advanced for at least
+    /// `IDLE`.
     fn is_idle(&self, cx: &Cx<'_, P>) -> bool {
         let is_receiving = cx.now < self.received_at + IDLE;
         let is_offered = |body: &Body| is_receiving && self.partners.iter().any(|(slot, _)| body.is_held_by(slot));

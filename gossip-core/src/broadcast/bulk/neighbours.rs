@@ -17,8 +17,8 @@ use crate::wire::Writer;
 use crate::wire::broadcast::ShortId;
 use crate::wire::streamed::Status;
 
-/// The kinds of status entries (confirmations of payloads, and queries for them), in the order in which they are
-/// written to a packet.
+/// The order in which the kinds of status entry are written to a packet. A status entry confirms a payload or asks for
+/// a confirmation.
 const STATUS_KINDS: [Status; 3] = [Status::Confirmed, Status::Doubtful, Status::Question];
 /// Maximum number of status entries of each kind queued for a neighbour.
 const MAX_STATUSES: usize = 8192;

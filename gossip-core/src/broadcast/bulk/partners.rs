@@ -23,7 +23,8 @@ pub(super) const MAX_PARTNERS: usize = 24;
 pub(super) type PartnerSlot = u8;
 /// Number of sent parts that are remembered for each partner.
 const MAX_RECENT: usize = 32;
-/// Maximum number of parts queued for a partner, unless it downloads more than this per round trip.
+/// Maximum number of parts queued for a partner. The limit is higher for a partner that downloads more than this many
+/// parts per round trip.
 pub(super) const MAX_SERVED: usize = 256;
 /// Maximum number of full availability reports queued for a partner.
 pub(super) const MAX_REPORTS: usize = 64;
@@ -91,8 +92,8 @@ pub(super) struct Partner<P> {
     pub(super) to_want: bool,
     /// Index of the first active transfer for which the partner may have useful parts.
     pub(super) cursor: usize,
-    /// Payloads for which the partner must be sent a full list of the available parts, each with the part number at
-    /// which that list resumes.
+    /// Payloads whose available parts still have to be reported to the partner in full. Each entry includes the part
+    /// number at which the report resumes.
     pub(super) pending_reports: VecDeque<(ShortId, u32)>,
     /// Ranges of parts that this node, as the publisher, has offered to this partner (super-seeding). The last
     /// `unsent_offers` of them have not been sent yet.
@@ -202,7 +203,7 @@ impl<P: Peer> Partner<P> {
         self.offered = self.offered.min(self.blocks.iter().map(|(_, block)| block.end - block.start).sum());
     }
 
-    /// Queues a report that tells the partner all the parts of a payload that this node has.
+    /// Queues a report for the partner that lists every part of a payload that this node has.
     pub(super) fn queue_report(&mut self, short: ShortId) {
         self.pending_reports.retain(|(body, _)| *body != short);
         if self.pending_reports.len() < MAX_REPORTS {

@@ -157,8 +157,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Starts downloading the payloads that were skipped because they were published before this node started, and
-    /// stops skipping any more.
+    /// Stops skipping the payloads that were published before this node started, and starts downloading those that were
+    /// already skipped.
     #[cold]
     pub(in crate::broadcast) fn fetch_skipped(&mut self, cx: &mut Cx<'_, P>) {
         if self.bulk.skipped.before.take().is_some() {

@@ -20,8 +20,8 @@ const MIN_HOLDERS: usize = 2;
 
 #[derive(Debug, Default)]
 pub(in crate::broadcast) struct Skipped {
-    /// The payloads of messages published before this time are skipped. `None` once this node has stopped skipping and
-    /// has started to download them.
+    /// The payloads of messages published before this time are skipped. `None` once this node has started to download
+    /// the skipped payloads.
     pub(super) before: Option<Instant>,
     /// History indices of the skipped messages. The size of the history bounds this queue.
     pub(super) indices: VecDeque<u64>,

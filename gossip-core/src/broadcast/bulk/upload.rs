@@ -18,12 +18,13 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::{Get, Part, Run, runs};
 use crate::wire::{Item as _, List, NoSpace, Writer, tag};
 
-/// Minimum time for which a member is sent announcements of new parts after its availability query. Members that use
+/// After a member asks which parts this node has, it is notified of new parts for at least this long. Members that use
 /// the first wire version repeat their query every second.
 pub(super) const INTEREST: Duration = Duration::from_secs(4);
 /// Maximum number of payloads handled per availability query.
 pub(in crate::broadcast) const MAX_WANTED: usize = 16;
-/// Maximum number of parts queued for even the fastest partner. `MAX_BLOCK` limits the parts in one offer.
+/// Hard limit on the number of parts queued for a partner, however fast it downloads. `MAX_BLOCK` limits the parts in
+/// one offer.
 const MAX_QUEUED: usize = 2048;
 const MAX_BLOCK: u32 = 8192;
 /// The publisher stops offering each part to a single partner (super-seeding) if no new part is requested for this
@@ -230,7 +231,7 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Writes the pending reports that tell a partner all the parts of a payload that this node has.
+    /// Writes the pending availability reports for a partner. Each lists every part of a payload that this node has.
     fn write_reports(&mut self, slot: PartnerSlot, packet: &mut Writer<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
         while let Some((short, first)) = partner.pending_reports.front().copied() {

@@ -9,8 +9,8 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-/// Each time this long passes without a part arriving, the number of zone members that download from other zones
-/// doubles. The value is a multiple of the publisher's response timeout. `SLOW_TIMEOUTS` applies while parts arrive.
+/// The number of zone members that download from other zones doubles whenever no part arrives for this long. The value
+/// is a multiple of the publisher's response timeout. While parts are arriving, `SLOW_TIMEOUTS` applies instead.
 const SILENT_TIMEOUTS: u32 = 6;
 const SLOW_TIMEOUTS: u32 = 24;
 
@@ -46,8 +46,8 @@ impl<M: Copy> Zone<M> {
         !self.members.is_empty()
     }
 
-    /// Returns the index, among `count` payloads, of the one to request first from remote zones. Reversing the bits of
-    /// the rank spreads the starting points of the zone's members evenly.
+    /// Returns which of `count` payloads to request first from remote zones, as an index. The bits of the rank are
+    /// reversed so that the zone's members start at evenly spaced positions.
     pub(super) fn offset(&self, count: usize) -> usize {
         count * usize::from((self.rank as u8).reverse_bits()) / 256
     }

@@ -76,19 +76,19 @@ pub(super) struct Follower {
     /// The token that the member's next progress report must echo. It is incremented for each retransmission of missing
     /// messages, so that stale reports cannot request the same messages again.
     pub(super) token: u64,
-    /// Whether the member has requested missing messages since it last caught up with a mark (flow control checkpoint).
+    /// Whether the member has requested missing messages since it last caught up with a flow control checkpoint.
     pub(super) is_in_repair: bool,
     pub(super) ask_at: Instant,
     /// Whether a packet to the member (a query or a repair) is already queued.
     pub(super) is_queued: bool,
     queries_since_mark: u32,
     stall: Option<Stall>,
-    /// If the publisher has stopped waiting for the member, the earliest time at which a progress report readmits the
-    /// member to flow control.
+    /// The earliest time at which a progress report can readmit the member to flow control. Set only if the publisher
+    /// has stopped waiting for the member.
     readmit_at: Option<Instant>,
-    /// The messages up to this number are accounted for in `missed`.
+    /// The sequence number up to which losses have already been added to `missed`.
     counted: u64,
-    /// Since when the member's unread messages have filled most of the window.
+    /// When the member started lagging, meaning that its unread messages fill most of the window.
     pub(super) lags_since: Option<Instant>,
     pub(super) missed: Missed,
 }
@@ -111,7 +111,7 @@ impl Follower {
     }
 
     /// Whether to ask the member for its progress. If the publisher has stopped waiting for the member, it asks only
-    /// once per flow control checkpoint (*mark*).
+    /// once per flow control checkpoint.
     pub(super) fn needs_query(&self, window: &Window) -> bool {
         if self.is_awaited() {
             self.read < window.mark || self.is_overloaded && !window.is_empty()

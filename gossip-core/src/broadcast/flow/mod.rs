@@ -32,8 +32,8 @@ use crate::time::earliest;
 use crate::wire::flow::{Question, Report};
 use crate::wire::tag;
 
-/// The publisher sets a checkpoint (*mark*), which all members must confirm, each time it has sent this percentage of
-/// the window.
+/// The percentage of the window that the publisher sends between checkpoints (*marks*). All members must confirm each
+/// checkpoint.
 const MARK_PERCENT: u64 = 25;
 /// A member counts as lagging once its unread messages fill this percentage of the window.
 const LAG_PERCENT: u64 = 80;

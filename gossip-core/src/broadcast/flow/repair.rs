@@ -47,8 +47,8 @@ impl<P: Peer> Broadcast<P> {
             self.begin_repair(cx, from, report);
         }
         if is_repaired && lacks_more {
-            // The member has caught up with the mark (the last checkpoint), but is also missing later messages. Set a
-            // new mark so that those are repaired too.
+            // The member has caught up with the last checkpoint, but is missing later messages. Set a new checkpoint so
+            // that those are repaired too.
             self.set_mark(cx);
         }
         self.flow.review_soon(cx.now);

@@ -68,8 +68,8 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Records a progress query, and returns the sequence numbers `(received, repair_through)`. Up to `received`, every
-/// message that the origin still retains has arrived. Missing messages up to `repair_through` are overdue and should be
+/// Records a progress query, and returns the sequence numbers `(received, repair_through)`. This node has every message
+/// up to `received` that the origin still retains. Missing messages up to `repair_through` are overdue and should be
 /// requested.
 fn record_query<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Question) -> (u64, u64) {
     if question.confirmed < question.released {

@@ -25,7 +25,7 @@ pub(super) const REVIEW_INTERVAL: Duration = Duration::from_millis(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct Flow {
-    /// The generation of this node whose messages are in the window.
+    /// This node's generation when it published the messages in the window.
     pub(super) generation: u64,
     pub(super) window: Window,
     pub(super) followers: BTreeMap<NodeId, Follower>,

@@ -10,8 +10,8 @@ use crate::window::MAX_SEQUENCE_GAP;
 /// receiver tracks.
 pub(super) const MAX_MESSAGES: u64 = MAX_SEQUENCE_GAP / 4 * 3;
 
-/// Maximum window size, as the number of seconds needed to send the window at `max_bytes_per_second`. This must leave
-/// time to send several copies before the messages expire from the history.
+/// Limits the window to the amount of data that can be sent in this many seconds at `max_bytes_per_second`. The limit
+/// must leave time to send several copies before the messages expire from the history.
 const MAX_SECONDS: u64 = 16;
 
 /// Returns the window size in bytes.

@@ -30,7 +30,8 @@ pub(crate) fn report_gap<P>(cx: &mut Cx<'_, P>, origin: Identity, first: u64, la
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Whether this node had joined by the given time. Missing an earlier message does not count as a gap.
+    /// Whether this node had joined by the given time. A message published before the node joined is not reported as a
+    /// gap.
     pub(in crate::broadcast) fn was_member_at(&self, at: Instant) -> bool {
         self.joined.is_none_or(|joined| at >= joined)
     }
@@ -66,8 +67,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Detects losses at the start or end of an origin's sequence, which only the heads (its first and last sequence
-    /// numbers) reveal.
+    /// Detects the loss of a publisher's first or last messages. Such a loss leaves no hole in the sequence, so it is
+    /// detected from the publisher's *head*, the record of its first and last sequence numbers.
     ///
     /// This check needs no timer of its own, because membership probes wake the node regularly.
     fn review_heads(&mut self, cx: &Cx<'_, P>) {

@@ -25,7 +25,8 @@ const OVERHEAD: usize = 96;
 #[derive(Debug)]
 struct Entry {
     held: StoredMessage,
-    /// Hash of the key or message that this one replaces, or 0. Older messages with the same hash are withdrawn.
+    /// Hash of the replacement key or of the message that this one cancels, or 0 if there is neither. Older messages
+    /// with the same hash are withdrawn.
     supersedes: u64,
     /// Hash of the id, cached for rehashing and eviction.
     hash: u64,
@@ -84,8 +85,8 @@ pub(crate) struct History {
     aged: HistoryIndex,
     by_id: HashTable<HistoryIndex>,
     by_short: HashTable<HistoryIndex>,
-    /// XOR of the short ids of the messages that are old enough to have reached every member, but too recent to have
-    /// expired from any member's history.
+    /// XOR of the short ids of the messages that anti-entropy compares. These are old enough to have reached every
+    /// member, but not old enough to have expired from any member's history.
     fingerprint: u32,
     /// Messages in the fingerprint, ordered by publication time so that each can be removed from the fingerprint when
     /// it gets too old.
@@ -100,7 +101,7 @@ pub(crate) struct History {
     omitted: usize,
     hasher: MapHasher,
     bytes: usize,
-    /// Highest value of `bytes`, measured after old messages were dropped.
+    /// Peak value of the `bytes` field, measured after old messages are dropped.
     peak: usize,
 }
 
@@ -408,7 +409,7 @@ impl History {
         found.copied()
     }
 
-    /// Removes the oldest message if it arrived before `before`, or if the history has more than `max` bytes.
+    /// Removes the oldest message if it arrived earlier than `before`, or if the history exceeds `max` bytes.
     pub(crate) fn pop_old(&mut self, before: Instant, max: usize) -> Option<Evicted> {
         let oldest = self.kept.front()?;
         if oldest.at >= before && self.bytes <= max {
@@ -433,14 +434,14 @@ impl History {
         self.aged = self.aged.max(self.front);
         self.bytes -= size(&oldest.held);
         self.omitted -= usize::from(oldest.held.is_omitted());
-        // Prevent the timers of messages that were evicted early from accumulating.
+        // Prune the timers of messages that were evicted early, so that they do not accumulate.
         self.leaving.prune(self.front, self.kept.len());
         self.expiring.prune(self.front, self.kept.len());
         Some(Evicted { held: oldest.held, published_at: oldest.published_at, origin: oldest.origin })
     }
 
-    /// Adds the next message to the anti-entropy fingerprint and returns its id, provided that the message arrived
-    /// before `before`.
+    /// Adds the next message to the anti-entropy fingerprint and returns its id, provided that it arrived earlier than
+    /// `before`.
     pub(crate) fn next_aged(&mut self, before: Instant) -> Option<MessageId> {
         let at = usize::try_from(self.aged - self.front).ok()?;
         let kept = self.kept.get_mut(at).filter(|kept| kept.at < before)?;

@@ -47,11 +47,11 @@ pub(crate) struct Log {
     checked: NodeId,
     pub(crate) heads: Heads,
     pub(crate) head_exchange: Exchange,
-    /// When to next check whether a publisher's first or last messages were lost. `sweep_at` is when to next remove the
-    /// records of old publishers.
+    /// When to next check whether a publisher's first or last messages were lost. `sweep_at` is the time of the next
+    /// cleanup of old publishers' records.
     review_at: Instant,
     sweep_at: Instant,
-    /// When to check for missing sequence numbers next.
+    /// When to next check for missing sequence numbers.
     pub(crate) holes_at: Option<Instant>,
     /// Lost ranges that have not been reported yet, as `(first, last, count)`.
     pub(crate) given_up: Vec<(Identity, (u64, u64, u64))>,
@@ -79,8 +79,8 @@ pub(crate) struct Retention {
     max_origins: usize,
     /// Maximum distance between a missing sequence number and the highest one received.
     span: u64,
-    /// Minimum retention of an idle origin's record. Under a memory budget, the history evicts messages that other
-    /// members still offer, and without the record they would be delivered twice.
+    /// Minimum time to keep the record of an idle publisher. Under a memory budget, the history evicts messages that
+    /// other members still offer. Without the record, those messages would be delivered twice.
     origins_kept_for: Duration,
 }
 
@@ -378,7 +378,7 @@ impl Log {
         }
     }
 
-    /// Returns the fingerprint of the history. Members whose fingerprints stay equal hold the same messages.
+    /// Returns the fingerprint of the history. If two members' fingerprints keep matching, they hold the same messages.
     pub(crate) fn fingerprint(&mut self, now: Instant, retention: &Retention) -> u32 {
         self.forget_old(now, retention);
         self.age(now, retention);

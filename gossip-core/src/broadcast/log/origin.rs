@@ -50,9 +50,9 @@ pub(crate) struct Pass {
 pub(crate) struct Origin {
     pub(crate) generation: u64,
     window: Window,
-    /// When a message of the origin last arrived.
+    /// When a message from the origin last arrived.
     pub(crate) heard: Instant,
-    /// When messages of the origin were last requested.
+    /// When this node last requested any of the origin's messages.
     pub(crate) asked: Option<Instant>,
     pub(super) pass: Pass,
     /// The flow control progress, or `None` until the origin sends its first progress query.
@@ -73,22 +73,23 @@ pub(crate) struct Origin {
     pub(crate) last_ordered: u64,
     /// The sequence range that covers all gaps reported for ordered messages.
     pub(crate) ordered_gap: (u64, u64),
-    /// Lowest sequence number received, used to estimate where the expected messages start. It is 0 once that start is
-    /// known. If the message with this number arrived late, `late_start` is its arrival time.
+    /// Lowest sequence number received, used to estimate the first message that this node should have received. Set to
+    /// 0 once that message is known. `late_start` is the arrival time of the lowest-numbered message, if it arrived
+    /// late.
     lowest: u64,
     late_start: Option<Instant>,
     /// The sequence number up to which the origin has evicted its messages, and when this node learned that.
     dropped: Option<(u64, Instant)>,
     /// Highest sequence number received.
     pub(crate) top: u64,
-    /// When a hole in the sequence was first detected, and the last number that it may include.
+    /// When a hole in the sequence was first detected, and the highest sequence number that the hole may cover.
     hole: Option<(Instant, u64)>,
     /// Whether any message from this generation was for the application rather than the key-value store.
     pub(super) has_application_messages: bool,
     /// The records of the origin's earlier generations, oldest first. Empty unless this record is for the latest
     /// generation.
     pub(super) former: Vec<Origin>,
-    /// Generations below this one get no new record, because their messages may have been delivered here already.
+    /// No new record is created for a generation below this one, because its messages may already have been delivered.
     pub(super) first_open_generation: u64,
 }
 
@@ -171,7 +172,8 @@ impl Origin {
         Some((loss.first, loss.last, loss.count))
     }
 
-    /// Records that this node should have received all messages from `first`, even if it discovered the origin later.
+    /// Records that this node should have received all messages from `first` onwards, even if it discovered the origin
+    /// later.
     pub(crate) fn expect_from(&mut self, now: Instant, first: u64) {
         self.begin(first);
         if first < self.from.min(self.lowest) {
@@ -209,8 +211,8 @@ impl Origin {
         self.missing(lowest.max(after.saturating_add(1)), self.from.saturating_sub(1)).next()
     }
 
-    /// Returns the first sequence number above `after` that is missing between received messages and has not been
-    /// reported.
+    /// Returns the first missing sequence number above `after` that has not been reported as lost yet. Only holes
+    /// between received messages are considered.
     #[cfg(feature = "kv")]
     pub(super) fn first_unreported(&self, after: u64) -> Option<u64> {
         let first = after.saturating_add(1);
@@ -269,8 +271,8 @@ impl Origin {
         self.declare_lost(last)
     }
 
-    /// Records an arrival. Returns whether the lowest-numbered message so far arrived `late`, in which case this node
-    /// may have missed earlier messages while it was a member.
+    /// Records the arrival of a message. Returns true if the lowest-numbered message so far arrived late, in which case
+    /// this node may have missed earlier messages while it was a member.
     pub(crate) fn record_arrival(&mut self, now: Instant, sequence: u64, late: bool) -> bool {
         if sequence < self.lowest {
             (self.lowest, self.late_start) = (sequence, (late && sequence > 1).then_some(now));
@@ -312,8 +314,8 @@ impl Origin {
         self.has_loss() || self.late_start.is_some() || self.missing(self.from, self.top).next().is_some()
     }
 
-    /// Whether to ask the publisher which messages it still holds. This is the case if a hole was detected by `before`,
-    /// and the publisher is not known to have evicted the missing messages.
+    /// Whether to ask the publisher which messages it still holds. This is the case if a hole was detected no later
+    /// than `before`, and the publisher is not known to have evicted the missing messages.
     pub(crate) fn needs_digest(&self, before: Instant) -> bool {
         self.dropped.is_none() && self.hole.is_some_and(|(since, _)| since <= before)
     }
@@ -337,7 +339,8 @@ impl Origin {
         self.window.insert(sequence)
     }
 
-    /// Returns the numbers from `first` to `last` that are missing and can still be received, ascending.
+    /// Returns the sequence numbers from `first` to `last` that are missing and can still be received, in ascending
+    /// order.
     pub(crate) fn missing(&self, first: u64, last: u64) -> impl Iterator<Item = u64> + '_ {
         self.window.missing(first, last)
     }

@@ -16,8 +16,8 @@ use crate::wire::broadcast::Wanted;
 
 /// A missing message is overdue once newer messages fill `1 / OVERDUE_DIVISOR` of the history.
 const OVERDUE_DIVISOR: u64 = 8;
-/// One repair request is sent per this many sequence numbers. A request also covers at most this many messages, so
-/// repair at most doubles the traffic.
+/// The interval between repair requests, in sequence numbers. Each request covers at most this many messages, so repair
+/// at most doubles the traffic.
 const REQUEST_INTERVAL: u64 = MAX_PULLED as u64;
 
 impl<P: Peer> Broadcast<P> {

@@ -32,10 +32,10 @@ pub(super) struct Median {
     phase: Phase,
     /// Age in rounds.
     age: u8,
-    /// Whether the rumour arrived in the current round, in which case partners' counters are not compared with this
-    /// node's yet.
+    /// Whether the rumour arrived in the current round. If so, its counter is not yet compared with those of other
+    /// members.
     fresh: bool,
-    /// Number of partners in this round with the same or a higher counter, and with a lower one.
+    /// Number of partners in this round whose counter was at least as high as this node's. `lower` counts the others.
     higher: u16,
     lower: u16,
     /// Whether any partner has reported that the rumour is in its final rounds (state C).

@@ -30,10 +30,10 @@ const MAX_HOT: usize = 1024;
 /// Messages at least this old, in tenths of a second, are not gossiped. Members must pull them instead.
 const MAX_AGE: u16 = 100;
 
-/// State of a member that spreads messages in rounds.
+/// State for the classic gossip modes, which spread messages in rounds.
 #[derive(Debug)]
 pub(super) struct Gossip {
-    /// Start of the next round. `None` in the tree mode.
+    /// Start of the next round. `None` in `tree` mode.
     next: Option<Instant>,
     /// Messages that are still being gossiped, ordered by history index.
     hot: VecDeque<HotRumour>,

@@ -21,7 +21,8 @@ pub(super) fn transmits(config: &BroadcastConfig, members: usize) -> u16 {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Runs one round of `push`: sends each new message to `fanout` members, or to fewer if its count runs out.
+    /// Runs one round of `push` mode. Sends each new message to `fanout` members, or to fewer if the message reaches
+    /// its transmission limit.
     pub(super) fn push_blindly(&mut self, cx: &mut Cx<'_, P>) {
         let receivers = self.receivers(cx);
         if receivers.is_empty() {
@@ -41,7 +42,7 @@ impl<P: Peer> Broadcast<P> {
         });
     }
 
-    /// Runs one round of `rumour`: sends all active rumours to `fanout` members.
+    /// Runs one round of `rumour` mode, which sends all active rumours to `fanout` members.
     pub(super) fn spread_rumours(&mut self, cx: &mut Cx<'_, P>) {
         for row in self.receivers(cx) {
             let indices = self.gossip.hot.iter().map(|hot| hot.index).collect();

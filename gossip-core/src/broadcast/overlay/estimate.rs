@@ -21,7 +21,7 @@ impl PathEstimate {
         Self { path: RoundTrip::new(rtt), shortest: rtt, guessed: false }
     }
 
-    /// Creates the estimate for a neighbour that has not been measured.
+    /// Creates an initial estimate for a neighbour whose RTT has not been measured.
     pub(crate) fn guess(rtt: Duration) -> Self {
         Self { guessed: true, ..Self::new(rtt) }
     }
@@ -64,8 +64,8 @@ impl PathEstimate {
         rtt.as_micros() as i64 - usual as i64
     }
 
-    /// Returns the retransmission timeout. It is shorter under high loss, where a message would otherwise incur the
-    /// full timeout, including its jitter margin, on most hops.
+    /// Returns the retransmission timeout. The timeout is shorter under high loss, because a message would otherwise
+    /// wait for the full timeout, including the jitter margin, on most hops.
     pub(crate) fn retry_after(&self, is_lossy: bool) -> Duration {
         if is_lossy { self.path.short_timeout() } else { self.timeout() }
     }

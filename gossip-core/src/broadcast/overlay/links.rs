@@ -18,8 +18,8 @@ use crate::wire::overlay::Advert;
 
 /// Minimum interval between RTT probes on a link that appears to have become slower.
 const MEASURED_FOR: Duration = Duration::from_secs(10);
-/// Number of tree adverts on a new link that also carry this node's capabilities: whether it confirms the receipt of
-/// large payloads, and whether it can stream them.
+/// Number of initial routing updates (*adverts*) on a link that also carry this node's capabilities. These tell the
+/// neighbour whether this node confirms the receipt of large payloads and whether it can stream them.
 pub(crate) const CAPABILITY_ADVERTS: u8 = 6;
 
 /// Reason why this node wants a link.

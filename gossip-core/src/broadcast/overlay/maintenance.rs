@@ -24,10 +24,10 @@ const MIN_MEASURED: usize = 8;
 /// How long a node may have no route to the root before it requests an extra link, as a multiple of its slowest link's
 /// timeout. The extra link helps if all current neighbours have lost their routes too.
 pub(crate) const NO_ROUTE_TIMEOUTS: u32 = 2;
-/// For this long after losing a link, the node asks two members for each missing link instead of one, because the
-/// failure may also have affected the members that it asks.
+/// After losing a link, the node asks two members instead of one for each missing link, for this long. The same failure
+/// may also have affected the members that it asks.
 const FAST_REPAIR_TIME: Duration = Duration::from_secs(2);
-/// How long a node that is attached to the tree searches for more links at the full rate.
+/// How long a node that is attached to the tree searches for more links before the search slows down.
 const FAST_SEEK_TIME: Duration = Duration::from_secs(20);
 /// How long a link may be silent before it is checked. A healthy link is not normally silent for this long, because the
 /// root's periodic refresh of the tree produces traffic on all links.
@@ -190,14 +190,16 @@ impl<P: Peer> Broadcast<P> {
         chosen.map(|(slot, link)| (slot, link.path.shortest)).max_by_key(|(_, length)| *length)
     }
 
-    /// Releases the slowest surplus link of a kind. Tree links are kept, to avoid disconnecting downstream members.
+    /// Releases the slowest surplus link among those wanted for `reason`. Tree links are kept, to avoid disconnecting
+    /// downstream members.
     fn release_surplus(&mut self, cx: &mut Cx<'_, P>, reason: LinkReason, surplus: bool) {
         if let Some((slot, _)) = self.longest(reason, self.tree.branches(&self.links)).filter(|_| surplus) {
             self.release_link(cx, slot);
         }
     }
 
-    /// Requests a link to a candidate that is clearly closer than the farthest nearby neighbour.
+    /// Requests a link to a candidate whose RTT is clearly lower than that of the slowest neighbour that was chosen for
+    /// its low RTT.
     fn replace_slowest(&mut self, cx: &mut Cx<'_, P>) {
         let Some((_, length)) = self.longest(LinkReason::Near, Slots::default()) else { return };
         let shorter = |one: &&Candidate| one.rtt + MIN_RTT_GAIN < length * 4 / 5;

@@ -34,8 +34,8 @@ pub(crate) const MAX_REQUESTS: usize = 16;
 /// attempts during this time.
 const LOSSY_PERIOD: Duration = Duration::from_secs(5);
 const EXTRA_ATTEMPTS: u32 = 3;
-/// Number of `Drop` messages sent to an unresponsive neighbour. If it is alive, the path must be lossy, and a child
-/// that missed the message would keep waiting for pushes from this node.
+/// Number of `Drop` messages sent to an unresponsive neighbour. Several are needed because, if the neighbour is alive,
+/// the path must be lossy. A child that received none of them would keep waiting for pushes from this node.
 const DROP_COPIES: usize = 3;
 /// Once this many link control messages are queued, the queue is cleared if the transport is not draining it.
 const LONG_QUEUE: usize = 16;
@@ -75,11 +75,11 @@ pub(crate) struct Overlay {
     /// Number of members whose RTT has been measured so far.
     pub(crate) measured: usize,
     pub(crate) next_maintenance: Instant,
-    /// From this time, maintenance may run early when another timer fires, which saves a wake-up.
+    /// The earliest time at which maintenance may run when another timer fires. Running it early saves a wake-up.
     early_maintenance: Instant,
     measured_at: Instant,
     pub(crate) idle: idle::IdleTimer,
-    /// Number of unanswered membership pings when last checked.
+    /// Number of unanswered membership pings at the last check.
     pub(crate) misses: u64,
     /// When a link was last lost.
     pub(crate) lost_link: Option<Instant>,
@@ -232,7 +232,7 @@ impl<P: Peer> Broadcast<P> {
         let slot = self.links.find(row);
         let to = Target { row: Some(row), ..Target::answer(from) };
         if let Some(link) = slot.and_then(|slot| self.links.get_mut(slot)).filter(|_| kind == LinkKind::Check) {
-            // A check proves that the sender still has the link.
+            // A liveness check from the neighbour proves that its end of the link is still open.
             link.heard = cx.now;
         }
         let answer = match kind {
@@ -335,7 +335,7 @@ impl<P: Peer> Broadcast<P> {
         None
     }
 
-    /// Handles the acceptance of a request for a link.
+    /// Handles a member's acceptance of this node's link request.
     fn linked(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -366,7 +366,7 @@ impl<P: Peer> Broadcast<P> {
         self.tree.dirty = true;
         self.announce_recent(cx, slot);
         // Send the digest of messages that origins published before they restarted. Otherwise a returning member would
-        // get that digest only when it happens to be selected at random.
+        // have to wait until it is randomly selected to receive that digest.
         self.announce_former_generations(cx, row);
         Some(slot)
     }

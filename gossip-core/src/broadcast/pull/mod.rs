@@ -40,7 +40,8 @@ const MAX_SMALL_RESPONSE_MESSAGES: usize = 16;
 const STANDING_QUEUE: Duration = Duration::from_secs(1);
 
 impl<P: Peer> Broadcast<P> {
-    /// Handles messages that were not pushed along a link: responses to a pull, and copies sent straight to this node.
+    /// Handles messages that were not pushed over a link: responses to pull requests, and copies sent directly to this
+    /// node.
     pub(super) fn handle_messages(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -66,7 +67,7 @@ impl<P: Peer> Broadcast<P> {
             self.record_pulled_message(cx, from.addr, wire.age);
         }
 
-        // In rumour mongering, the sender stops spreading a message when it hears that others have it.
+        // In rumour mongering, the sender stops spreading a message once it learns that other members have it.
         if !duplicates.is_empty() && from.is_known() {
             self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Feedback(duplicates));
         }
@@ -130,7 +131,7 @@ impl<P: Peer> Broadcast<P> {
 
         cx.stats.broadcast_outdated += outdated;
         cx.stats.broadcast_unfit += u64::from(consumed == 0 && !indices.is_empty());
-        // A message that does not fit into a packet of its own is skipped, too.
+        // Also skip a message that is too large even for an empty packet.
         consumed.max(1).min(indices.len())
     }
 
@@ -158,8 +159,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles a pull request: sends those of the requested messages that are still in the history. `interests` are
-    /// the topics whose content the requester wants.
+    /// Handles a pull request by sending the requested messages that are still in the history. `interests` lists the
+    /// topics whose content the requester wants.
     pub(super) fn handle_pull(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -183,8 +184,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Under overload, removes from `requested` the messages that are already queued for another member. That member
-    /// will offer them to its neighbours once it has received them.
+    /// If this node is overloaded, removes messages from `requested` that are already queued for another member. That
+    /// member will offer them to its neighbours once it has received them.
     fn skip_already_queued(&mut self, now: Instant, requested: &mut SmallVec<[HistoryIndex; 4]>) {
         let queue = self.intents.queue_of(Lane::Datagram, &Intent::Messages(SmallVec::new()));
         let answers =

@@ -30,12 +30,12 @@ impl<P: Peer> Broadcast<P> {
     ) {
         let listed: SmallVec<[ShortId; 16]> = ids.iter().take(MAX_PULLED).collect();
 
-        // Skip young messages, which may still be in flight to the member. Also skip those that were already old when
-        // they arrived here: the member probably got them too long ago to list them.
+        // Skip the newest messages, which may still be in flight to the member. Also skip those that were already old
+        // when they arrived here: the member probably got them too long ago to list them.
         let settled_after = timing::settled_after(cx);
         let should_be_listed = |flight: &Flight| cx.now >= flight.accepted_at + settled_after && !flight.settled;
-        // The member's list may cover a shorter period than this node's, so compare only the newer half of this node's
-        // period.
+        // The member's list may cover a shorter time span than this node's list, so compare only the messages from the
+        // more recent half of this node's span.
         let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).filter(|(_, flight)| should_be_listed(flight));
         let missing_at_peer = recent.filter(|(_, flight)| !listed.contains(&flight.short)).map(|(index, _)| index);
         let indices: SmallVec<[HistoryIndex; 4]> = missing_at_peer.take(MAX_SMALL_RESPONSE_MESSAGES).collect();

@@ -13,7 +13,7 @@ use crate::wire::{Item as _, Writer, tag};
 /// Width of a range's bitmap. A range consists of one sequence number and a bit for each of the following ones.
 const RANGE_BITMAP_BITS: u64 = 64;
 
-/// Describes a queued pull request, which asks for at most `MAX_PULLED` messages.
+/// A queued pull request for at most `MAX_PULLED` messages.
 pub(super) struct Request<P> {
     pub(super) to: Target<P>,
     pub(super) messages: usize,
@@ -108,7 +108,7 @@ pub(in crate::broadcast) fn write_ranges(ranges: &[Wanted], packet: &mut Writer<
     packet.list(tag::MESSAGE_PULL, |w| ranges.next().map_or(Ok(false), |range| range.write(w).map(|()| true)))
 }
 
-/// Adds a message to the bitmap of the last range, or begins another range.
+/// Adds a message to the bitmap of the last range, or starts a new range.
 fn add(ranges: &mut SmallVec<[Wanted; 1]>, id: MessageId) {
     let distance = |range: &Wanted| id.sequence.saturating_sub(range.first);
     match ranges.last_mut() {

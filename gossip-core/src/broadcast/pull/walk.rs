@@ -40,8 +40,8 @@ const WALKS_PER_DOUBLING: u32 = 4;
 /// How long until a persistent fingerprint mismatch is treated as a new one, in multiples of [`timing::settled_after`].
 const MISMATCH_LIFETIME_FACTOR: u32 = 25;
 /// After this many maximum-size pull requests have returned nothing new, the digest comparison skips the current
-/// publisher's remaining messages. A digest lists only a range of sequence numbers, and the peer may lack any number of
-/// them.
+/// publisher's remaining messages. A digest lists only a range of sequence numbers, and the peer may not have every
+/// message in that range.
 const MAX_EMPTY_REQUESTS: u8 = 8;
 /// The token for requesting a single page of a digest, without continuing to the following pages.
 pub(in crate::broadcast) const SINGLE_PAGE: u8 = 0;
@@ -59,9 +59,9 @@ pub(in crate::broadcast) struct Walk<P> {
     /// When the page was requested. The request times out at `lost_at`.
     asked_at: Instant,
     lost_at: Instant,
-    /// The first publisher that did not fit into the page of its own digest that this node sent.
+    /// The first publisher that did not fit into the last digest page that this node sent for its own comparison.
     own_rest: Option<Identity>,
-    /// Number of digest pages in the last comparison that did not reveal any missing message. Each such page delays the
+    /// Number of digest pages that revealed no missing messages during the last comparison. Each such page delays the
     /// next comparison.
     idle_pages: u32,
     /// Number of maximum-size pull requests since the peer last supplied a new message.
@@ -269,7 +269,7 @@ impl<P: Peer> Broadcast<P> {
         self.ask_for_page(cx, request.to, request.messages);
     }
 
-    /// Advances the digest comparison to the first message that has not been both compared and requested, or ends the
+    /// Advances the digest comparison to the first message that still has to be compared or requested, or ends the
     /// comparison if there is none. `rest` is where the peer's next page starts.
     fn advance_walk(&mut self, cx: &mut Cx<'_, P>, request: Request<P>, rest: Option<Identity>) {
         let walk = &mut self.walk;
@@ -333,7 +333,7 @@ mod tests {
     use super::*;
     use crate::broadcast::harness::Harness;
 
-    /// Whether a fingerprint mismatch immediately starts a digest comparison if it occurs `quiet` after the node's last
+    /// Whether a fingerprint mismatch immediately starts a digest comparison. `quiet` is the time since the node's last
     /// message.
     fn walks_immediately(quiet: Duration) -> bool {
         let mut harness = Harness::new(2);

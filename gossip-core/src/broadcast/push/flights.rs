@@ -39,9 +39,9 @@ pub(crate) struct Flight {
     /// Neighbours for which the message is queued.
     pub(crate) queued: Slots,
     size_bytes: u32,
-    /// Neighbours for which the message counts against the send window.
+    /// Neighbours whose copy of the message counts against the send window.
     in_flight: Slots,
-    /// Neighbours for which the message had to wait in the queue.
+    /// Neighbours whose copy of the message had to wait in the queue.
     pub(crate) delayed: Slots,
     /// Neighbours whose ack timer expired while the message was still queued.
     pub(crate) overdue: Slots,
@@ -53,8 +53,8 @@ pub(crate) struct Flight {
     pub(crate) attempts: [u8; MAX_LINKS],
     /// For each neighbour, the number of times that it has requested the message.
     pub(crate) grafts: [u8; MAX_LINKS],
-    /// For each neighbour, 1 plus the milliseconds from `accepted_at` until the first copy was sent, or 0 if no copy
-    /// has been sent.
+    /// For each neighbour, when the first copy was sent, in milliseconds after `accepted_at`. The value is offset by 1,
+    /// so that 0 means that no copy has been sent.
     written: [u16; MAX_LINKS],
 }
 
@@ -87,7 +87,7 @@ pub(crate) struct Flights {
     /// One entry per recent message, in history order. `first` is the history index of the oldest.
     flights: VecDeque<Flight>,
     first: HistoryIndex,
-    /// The links that have delayed acks, and when those are to be sent.
+    /// The links that have delayed acks. The next field is the time at which to send those acks.
     pub(crate) delayed_ack_links: Slots,
     pub(crate) delayed_acks_due: Option<Instant>,
     pub(crate) ack_timers: BinaryHeap<Reverse<AckTimer>>,
@@ -192,7 +192,7 @@ impl Flights {
         self.flights.front()
     }
 
-    /// Returns the gate that checks and records each message as it is written into a packet for one neighbour.
+    /// Returns the gate that decides which queued messages may be sent to a neighbour, and records those that are sent.
     ///
     /// `queued` is the number of bytes in the uplink's queue. `due` is the new ack deadline for messages whose timer
     /// expired while they were waiting to be sent.
@@ -246,7 +246,7 @@ impl Flights {
         self.abandon(index, slot);
     }
 
-    /// Stops waiting for an acknowledgement.
+    /// Stops waiting for a neighbour to ack a message.
     pub(crate) fn abandon(&mut self, index: HistoryIndex, slot: LinkSlot) {
         let Some(flight) = self.get_mut(index).filter(|flight| flight.in_flight.contains(slot)) else { return };
         flight.in_flight.remove(slot);
@@ -294,7 +294,8 @@ impl Flights {
     }
 }
 
-/// Checks and records the messages that are written into a packet for one neighbour.
+/// Decides which queued messages are written into a neighbour's packet, and records them as in flight. It enforces the
+/// send window and skips messages that the neighbour already has.
 pub(crate) struct LinkGate<'a> {
     flights: &'a mut Flights,
     now: Instant,

@@ -19,7 +19,8 @@ use crate::wire::{List, tag};
 
 /// Minimum interval between announcement rounds while there is no loss, so that many ids share a packet.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
-/// For this long after a message was lost, announcement rounds need not be [`ROUND_INTERVAL`] apart.
+/// After a message is lost, the minimum interval between announcement rounds ([`ROUND_INTERVAL`]) is waived for this
+/// long.
 const LOSS_MEMORY: Duration = Duration::from_secs(5);
 /// Minimum announcement delay under load, when queueing delay exceeds network latency.
 const LOADED_DELAY: Duration = Duration::from_secs(3);
@@ -28,8 +29,8 @@ const MAX_RECENT: usize = 64;
 const MAX_RECENT_LOADED: usize = 512;
 /// Minimum propagation time assumed under load.
 const LOADED_TRANSIT_TIME: Duration = Duration::from_secs(1);
-/// Maximum number of announced but missing messages to track. At most `MAX_MISSING_PER_LINK` of them may have been
-/// announced first by the same neighbour.
+/// Maximum number of messages to track that have been announced but have not arrived. `MAX_MISSING_PER_LINK` limits how
+/// many of them any one neighbour can add.
 pub(crate) const MAX_MISSING: usize = 1024;
 const MAX_MISSING_PER_LINK: usize = 256;
 /// Maximum number of announcers that are remembered for one message.
@@ -199,7 +200,7 @@ impl<P: Peer> Broadcast<P> {
         let branches = self.tree.branches(&self.links);
         for (index, flight) in self.flights.newest_mut() {
             if !flight.needs_announcement {
-                // Older messages have been announced.
+                // All older messages have already been announced.
                 break;
             }
             if cx.now < flight.accepted_at + delay {
@@ -231,7 +232,8 @@ impl<P: Peer> Broadcast<P> {
         self.send_recent_ids(cx, slot, timing::recent(cx), tag::ASK);
     }
 
-    /// Queries a new child about messages in transit, which it may have missed from both its old and its new parent.
+    /// Asks a new child whether it has the messages that are in transit. While it was changing parents, it may not have
+    /// received them from either parent.
     pub(in crate::broadcast) fn ask_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let age = timing::propagation_time(cx.table).max(if self.tree.load.is_high() {
             LOADED_TRANSIT_TIME
@@ -355,7 +357,7 @@ fn graft_delay<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     }
 }
 
-/// Returns a random time up to `most`.
+/// Returns a random duration no longer than `most`.
 fn random_delay<P>(cx: &mut Cx<'_, P>, most: Duration) -> Duration {
     Duration::from_micros(cx.rng.below(most.as_micros() as usize) as u64)
 }

@@ -44,12 +44,12 @@ const MAX_TRANSMISSIONS: u8 = 2;
 const MAX_ATTEMPTS: u8 = 6;
 /// Maximum number of times that a neighbour may request the same message. It is above 1 because responses can be lost.
 pub(crate) const MAX_GRAFTS: u8 = 5;
-/// Time for which acks are delayed while messages arrive fast, so that several share one packet.
+/// How long acks are delayed at high message rates, so that several can share a packet.
 const ACK_DELAY: Duration = Duration::from_millis(4);
 /// Minimum number of neighbours that an urgent message is pushed to.
 const URGENT_FANOUT: usize = 3;
 
-/// The position of one neighbour's copy among all copies of a message that this node has sent.
+/// Where one neighbour's copy of a message falls in the order in which this node sent the copies.
 struct SendOrder {
     /// Number of copies that were sent before this one.
     position: usize,
@@ -58,8 +58,8 @@ struct SendOrder {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Pushes a new message along the tree, except to the `holders`, which have it already. An urgent message may also
-    /// take links outside the tree.
+    /// Pushes a new message along the tree, skipping the neighbours in `holders`, which already have it. An urgent
+    /// message may also be pushed over links outside the tree.
     pub(super) fn push(&mut self, cx: &mut Cx<'_, P>, class: Class, index: HistoryIndex, holders: Slots) {
         // Count the message towards this node's load. If this starts a period of high load, mark the tree `dirty` so
         // that the node reconsiders how many children it can serve.
@@ -88,7 +88,8 @@ impl<P: Peer> Broadcast<P> {
         let topic = self.topic_of(cx, index);
         for slot in slots {
             match topic {
-                // Nobody behind this link subscribes to the topic. A link of the tree still gets the message's id.
+                // No member on the far side of this link subscribes to the topic. If it is a tree link, still send the
+                // message's id.
                 Some(topic) if !self.links.get(slot).is_some_and(|link| link.wanted.contains(topic)) => {
                     if branches.contains(slot) {
                         self.push_id_only(cx, slot, class, index);
@@ -101,8 +102,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Returns the links outside the tree that an urgent message also takes: those with the shortest round trips.
-    /// Together with `branches` they number [`URGENT_FANOUT`], if there are enough links.
+    /// Returns the links outside the tree over which an urgent message is also pushed. It picks those with the lowest
+    /// RTT until the total, including `branches`, reaches [`URGENT_FANOUT`] or no links remain.
     fn extra_links_for_urgent(&self, branches: Slots) -> Slots {
         let mut others: SmallVec<[(Duration, LinkSlot); MAX_LINKS]> = SmallVec::new();
         others.extend(self.links.iter().map(|(slot, link)| (link.path.shortest, slot)));
@@ -111,7 +112,7 @@ impl<P: Peer> Broadcast<P> {
         others.iter().take(URGENT_FANOUT.saturating_sub(branches.len())).map(|(_, slot)| *slot).collect()
     }
 
-    /// Pushes a message to a neighbour, which has to acknowledge it.
+    /// Pushes a message to a neighbour, which must ack it.
     pub(super) fn push_to(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, index: HistoryIndex) {
         let manifest = if self.is_manifest(index) { self.log.history.short(index) } else { None };
         if let Some(short_id) = manifest {
@@ -135,8 +136,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Puts a message into a link's outbox, and starts the timer for its ack. Returns false if the message is queued
-    /// there already, or if the outbox is full.
+    /// Puts a message into a link's outbox, and starts the timer for its ack. Returns false if the message is already
+    /// queued there, or if the outbox is full.
     pub(super) fn enqueue(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, index: HistoryIndex) -> bool {
         let Some(link) = self.links.get_mut(slot) else { return false };
         if self.flights.get_mut(index).is_some_and(|flight| flight.queued.contains(slot)) {
@@ -159,9 +160,9 @@ impl<P: Peer> Broadcast<P> {
             self.log.history.count_sent_copy(index, true);
         }
 
-        // The timer is running already if the neighbour has requested a message whose ack is still pending.
+        // The timer is already running if the neighbour has requested a message whose ack is still pending.
         if !has_timer {
-            // The timeout is extended by the time that the uplink needs for the bytes ahead of this copy. Until the
+            // Extend the timeout by the time needed to send the bytes that are queued ahead of this copy. Until the
             // first ack arrives, assume that the copies for all neighbours are ahead of it.
             let copy_bytes = if has_seen_ack { 0 } else { flight.pending.len() * self.log.history.bytes_of(index) };
             let bytes_ahead = cx.uplink.backlog.bytes(cx.now) + copy_bytes as u64;
@@ -200,8 +201,8 @@ impl<P: Peer> Broadcast<P> {
         is_allowed
     }
 
-    /// Schedules a packet for a link's outbox, unless one is scheduled already. A full send window holds back
-    /// messages, but not control entries such as acks.
+    /// Schedules a packet for a link's outbox, unless one is already scheduled. A full send window holds back messages,
+    /// but not control entries such as acks.
     pub(super) fn flush(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
         if !self.flights.window.has_room(slot) && !link.outbox.has_control_entries() {
@@ -226,8 +227,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Drops the normal-priority messages queued for a neighbour that has switched to another parent, which will push
-    /// them instead. This node still announces their ids.
+    /// Drops the normal-priority messages queued for a neighbour that has switched parents, because its new parent will
+    /// push them. This node still announces their ids.
     pub(super) fn cancel_queued_pushes(&mut self, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
         for index in link.outbox.take_queued(Class::Normal) {
@@ -311,7 +312,7 @@ impl<P: Peer> Broadcast<P> {
             link.path.sample_queue(rtt);
         }
 
-        // After a retransmission it is unknown which copy an ack belongs to (Karn and Partridge, SIGCOMM 1987).
+        // After a retransmission, an ack could belong to either copy (Karn and Partridge, SIGCOMM 1987).
         let Some(flight) = self.flights.get_mut(index) else { return };
         let was_sent_once = flight.attempts[usize::from(slot)] == 1 && flight.grafts[usize::from(slot)] == 0;
         // The message's age is a valid RTT sample only if the message did not wait in the outbox.
@@ -326,8 +327,8 @@ impl<P: Peer> Broadcast<P> {
             cx.uplink.backlog.measure(cx.now, queued, late);
         }
 
-        // The send window times some messages from their actual transmission. Under high load, use only those RTT
-        // samples.
+        // The send window measures the RTT of some messages from the moment they are actually sent. Under high load,
+        // use only those samples.
         let window_rtt = window_sample.map(|sample| sample.rtt);
         let link_rtt =
             if self.tree.load.is_high() { window_rtt } else { unqueued_rtt.or(window_rtt).filter(|_| was_sent_once) };
@@ -430,14 +431,14 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Whether to use the shorter retransmission timeout: many packets are lost, and there is no sign of queueing, which
-/// early retransmissions would make worse.
+/// Whether to use the shorter retransmission timeout. This is the case if packet loss is high and there is no sign of
+/// queueing, which early retransmissions would make worse.
 fn should_retransmit_early<P: Peer>(cx: &Cx<'_, P>) -> bool {
     cx.table.loss.is_high() && !cx.uplink.shows_queues(cx.now)
 }
 
-/// Whether the copies of a message are sent in ascending order of links. The order alternates from message to message.
-/// This lets the node separate two delays: a copy's wait behind the other copies, and the round trip of its link.
+/// Whether the copies of a message are sent in ascending order of link index. The order alternates between messages, so
+/// that the node can distinguish a link's RTT from the time that a copy waits behind the other copies.
 fn sends_in_ascending_order(index: HistoryIndex) -> bool {
     index % 2 == 0
 }

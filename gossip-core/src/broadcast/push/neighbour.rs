@@ -1,4 +1,4 @@
-//! Handles what neighbours send: pushed messages, acks, announcements and requests.
+//! Handles the traffic from neighbours: pushed messages, acks, announcements and requests.
 //!
 //! See [`crate::broadcast`] for the terms.
 
@@ -13,7 +13,8 @@ use crate::wire::overlay::LinkKind;
 use crate::wire::{List, tag};
 
 impl<P: Peer> Broadcast<P> {
-    /// Handles pushed messages: acks each, and stores and forwards the new ones. `slot` is `None` without a link.
+    /// Acks each pushed message, and stores and forwards the new ones. `slot` is `None` if this node has no link to the
+    /// sender.
     fn handle_pushed(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -23,8 +24,8 @@ impl<P: Peer> Broadcast<P> {
     ) {
         for wire in pushed.iter() {
             let short_id = ShortId::of(wire.origin, wire.sequence);
-            // Look for a duplicate before the payload is copied. The sequence number is compared as well, because two
-            // of many thousand messages may share a 4-byte short id.
+            // Check for a duplicate before copying the payload. Compare the sequence number too, because 4-byte short
+            // ids can collide when there are many thousands of messages.
             let is_same =
                 |index: &HistoryIndex| self.log.history.id(*index).is_some_and(|id| id.sequence == wire.sequence);
             if let Some(index) = self.log.history.find_short(short_id).filter(is_same) {
@@ -62,8 +63,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles a duplicate. If it came over a link outside the tree, the response is PRUNE, which tells the neighbour
-    /// to stop pushing there. A retransmission only gets another ack.
+    /// Handles a duplicate message. If it arrived over a link outside the tree, responds with PRUNE, which tells the
+    /// neighbour to stop pushing over that link. A retransmission is only acked again.
     fn handle_duplicate(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, index: HistoryIndex, short_id: ShortId) {
         cx.stats.broadcast_duplicates += 1;
         if self.is_manifest(index) {
@@ -93,7 +94,7 @@ impl<P: Peer> Broadcast<P> {
         };
         let Some(slot) = self.links.find(row) else {
             cx.stats.broadcast_strangers += 1;
-            // Tell the sender that there is no link, but only once for all sections of a packet.
+            // Tell the sender that there is no link, but only once per packet.
             let already_told = self.last_rejected.replace((cx.now, row)) == Some((cx.now, row));
             if !already_told && !self.awaits(row) {
                 self.send_link_control(cx, Target { row: Some(row), ..Target::answer(from) }, LinkKind::Drop, 0);

@@ -23,8 +23,8 @@ use crate::wire::{Item as _, Writer, tag};
 /// Maximum number of messages of each class, and of short ids of each kind, queued for a link.
 pub(crate) const MAX_WAITING: usize = 4096;
 
-/// The kinds of control entries, such as acks and requests, that are written into a packet before any messages, in this
-/// order.
+/// The kinds of control entry, such as acks and requests. They are written into a packet in this order, before any
+/// messages.
 const CONTROL_TAGS: [u8; 5] = [tag::PUSH_ACK, tag::PRUNE, tag::GRAFT, tag::GRAFT_NAMED, tag::ASK];
 
 /// Controls which messages are sent to a neighbour, and when.
@@ -41,8 +41,8 @@ pub(crate) trait SendGate {
 pub(crate) struct Outbox {
     /// History indices and sizes of the queued messages, by class.
     messages: [VecDeque<(HistoryIndex, u32)>; Class::ALL.len()],
-    /// Counts, modulo 8, the packets for which messages of several priority classes were queued. The count determines
-    /// which class goes first, so that none starves.
+    /// Counter (modulo 8) that selects which priority class goes first in a packet, so that no class starves. It
+    /// advances only when messages of several classes are queued.
     turn: u8,
     /// Size of the queued messages in bytes.
     queued_bytes: usize,
@@ -189,8 +189,8 @@ impl<P: Peer> Broadcast<P> {
         let Some(link) = self.links.get_mut(slot).filter(|link| link.addr == to.addr) else { return };
         link.outbox.queued = false;
         if link.advert.is_none() {
-            // The link is new, so the neighbour does not know which topics this node wants, and may start pushing
-            // messages soon.
+            // The link is new. Tell the neighbour which topics this node wants, because it may start pushing messages
+            // soon.
             link.write_wanted(packet);
         }
 

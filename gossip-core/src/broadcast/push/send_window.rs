@@ -94,7 +94,7 @@ impl SendWindow {
             self.waiting.insert(slot);
             return false;
         }
-        // One neighbour may use only half of the window, so that an unresponsive one cannot block the others.
+        // A single neighbour may use at most half of the window, so that an unresponsive one cannot block the others.
         let room = self.in_flight < self.limit && path.in_flight < self.limit / 2;
         if !room {
             self.waiting.insert(slot);
@@ -125,7 +125,7 @@ impl SendWindow {
         self.paths[usize::from(slot)].in_flight -= bytes;
     }
 
-    /// Removes a message whose acknowledgement is no longer awaited.
+    /// Removes a message from the window when this node stops waiting for its ack.
     pub(crate) fn abandon(&mut self, index: HistoryIndex, slot: LinkSlot, bytes: u32) {
         self.left(slot, bytes);
         self.paths[usize::from(slot)].timed.take_if(|(timed, ..)| *timed == index);
@@ -149,7 +149,7 @@ impl SendWindow {
     }
 
     /// Removes an acked message, and returns its RTT sample if it was timed. `shortest` is the link's minimum RTT so
-    /// far. Additional delay up to `usual` counts as jitter rather than queueing.
+    /// far. Any extra delay up to the `usual` argument counts as jitter rather than queueing.
     pub(crate) fn acknowledged(
         &mut self,
         now: Instant,

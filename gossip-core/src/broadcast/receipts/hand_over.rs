@@ -20,7 +20,7 @@ use crate::wire::tag;
 const MAX_ACKNOWLEDGED: usize = 256;
 /// Maximum number of queries per target in each round.
 const QUERIES_PER_ROUND: usize = 4;
-/// Maximum number of messages that are sent again in a round.
+/// Maximum number of messages resent per round.
 const RESENDS_PER_ROUND: usize = 256;
 
 #[derive(Debug)]
@@ -142,7 +142,7 @@ impl MessageHandOver {
     }
 
     /// Handles a target's response to a receipt query, and resends the messages that the target is missing. Returns
-    /// whether the response confirms any message that the target had not confirmed before.
+    /// whether the target confirmed any message for the first time.
     pub(crate) fn handle_receipt<P: Peer>(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -174,7 +174,8 @@ impl MessageHandOver {
         is_progress
     }
 
-    /// Handles an availability report. Returns whether it newly confirms that the target has a complete payload.
+    /// Handles a target's report of which parts it has. Returns true if the report shows for the first time that the
+    /// target has a complete payload.
     pub(crate) fn handle_have(&mut self, target: TargetSet, have: &Have<'_>) -> bool {
         let is_whole = |payload: &Payload| have.ranges().next() == Some(0..payload.parts);
         self.payloads.get(&have.body).is_some_and(is_whole) && self.record_holder(target, have.body)

@@ -30,8 +30,8 @@ const MAX_ASKED: usize = 4096;
 /// Maximum number of members that a survey queries per `REQUEST_INTERVAL`.
 const QUERY_BATCH: usize = 64;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
-/// If this node publishes a message while it has no neighbours, it asks other members up to this many times whether
-/// they have the message before reporting it as unacknowledged.
+/// Maximum number of times that this node asks other members whether they have a message before reporting it as
+/// unacknowledged. This applies to messages that it published while it had no neighbours.
 const MAX_RECEIPT_REQUESTS: u8 = 3;
 
 /// The delivery status of a message, returned by [`super::Broadcasts::delivery`].
@@ -171,7 +171,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Asks a few members about messages that were sent to random members and that nobody has acknowledged.
+    /// Asks a few members whether they have the unacknowledged messages that this node sent to random members.
     fn query_unlinked(&mut self, cx: &mut Cx<'_, P>, unlinked: &[HistoryIndex]) {
         let rows = cx.table.pick(cx.rng, cx.config.broadcast.fanout, |_| true);
         self.receipts.unlinked.clear();

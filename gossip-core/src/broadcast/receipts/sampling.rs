@@ -46,8 +46,8 @@ impl Samples {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Queries a random member if a sample is due. The query is about the oldest recent message, which has had time to
-    /// reach all members.
+    /// Queries a random member if a sample is due. It asks about the oldest message that still counts as recent,
+    /// because that message has had time to reach all members.
     pub(in crate::broadcast) fn sample(&mut self, cx: &mut Cx<'_, P>) {
         if self.samples.asked.is_some_and(|asked| cx.now < asked + SAMPLE_INTERVAL) {
             return;

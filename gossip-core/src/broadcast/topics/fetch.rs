@@ -232,13 +232,14 @@ impl<P: Peer> Broadcast<P> {
         self.log.history.find(id).filter(|index| self.log.history.omitted(*index).is_some())
     }
 
-    /// Whether the application waits for the content of a message.
+    /// Whether the application is waiting for the content of a message.
     pub(in crate::broadcast) fn awaits_content(&self, id: MessageId) -> bool {
         self.fetches.open.get(&id).is_some_and(|fetch| self.topics.may_want(fetch.topic))
     }
 }
 
-/// Merges `one` into a request for the same origin. Returns false if it is outside the range of the bitmap.
+/// Merges the request `one` into `wanted`, a request for the same origin. Returns false if the message is outside the
+/// range of the bitmap.
 fn add(wanted: &mut Wanted, one: &Wanted) -> bool {
     let above = one.first.checked_sub(wanted.first).and_then(|above| above.checked_sub(1)).filter(|above| *above < 64);
     let Some(above) = above.filter(|_| one.origin == wanted.origin) else { return false };

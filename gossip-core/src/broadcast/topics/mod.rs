@@ -134,7 +134,8 @@ impl<P: Peer> Broadcast<P> {
         self.links.iter().filter(|(_, link)| link.child).map(|(slot, _)| slot).collect()
     }
 
-    /// Returns the topics to advertise on link `except`: those that this node or its other downstream neighbours need.
+    /// Returns the topics to advertise on the given link. These are the topics that this node or its other downstream
+    /// neighbours need.
     fn wanted_here(&self, except: LinkSlot) -> Interests {
         let mut wanted = self.topics.own.clone();
         for slot in self.downstream().iter().filter(|slot| *slot != except) {
@@ -178,7 +179,7 @@ impl<P: Peer> Broadcast<P> {
     /// Advertises the subscriptions again to a neighbour that omitted content which this node needs.
     pub(super) fn readvertise_topics(&mut self, slot: LinkSlot) {
         if self.links.get(slot).is_none_or(|link| link.last_sent.is_none()) {
-            // The next advert is due already.
+            // An advert is already due.
             return;
         }
         let wanted = self.wanted_here(slot);

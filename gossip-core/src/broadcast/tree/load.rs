@@ -31,7 +31,7 @@ const COPIES: usize = 3;
 /// If more bytes than this are queued for neighbours, a node under load sheds one more child.
 const BACKLOG: usize = 128 << 10;
 /// Extra distance that an overloaded node advertises for each excess child, to make children choose another parent. The
-/// last child within the limit gets a quarter of this step.
+/// last child that is still within the limit is penalised by a quarter of this amount.
 const PENALTY_STEP: u32 = (20_000 / UNIT) as u32;
 /// Delay before an overloaded node first asks the root to rebalance the tree, so that other nodes can detect the load
 /// too.
@@ -50,7 +50,7 @@ pub(crate) struct Load {
     originated: u16,
     /// Number of consecutive busy intervals before the current one.
     busy_intervals: u8,
-    /// Whether most messages enter the tree at this node, and are therefore sent over all its tree links.
+    /// Whether most messages enter the tree at this node. Such messages are sent over all of its tree links.
     is_origin: bool,
     /// When the current period of high load ends, if there is one.
     until: Option<Instant>,
@@ -150,7 +150,7 @@ fn penalty_for(rank: usize, max_children: usize) -> u32 {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Whether too much is queued for neighbours.
+    /// Whether the send queues to the neighbours are too long.
     fn is_behind(&self) -> bool {
         self.links.iter().map(|(_, link)| link.outbox.queued_bytes()).sum::<usize>() > BACKLOG
     }

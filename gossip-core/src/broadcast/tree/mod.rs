@@ -39,7 +39,7 @@ use crate::wire::overlay::Advert;
 /// off exponentially. This and the next two constants are multiples of the slowest link's timeout, so that they adapt
 /// to the network.
 const MIN_ROUND_INTERVAL: u32 = 2;
-/// How long a node with neighbours waits to hear of a better root before claiming to be the root itself. The member
+/// How long a node with neighbours waits to learn of a better root before claiming to be the root itself. The member
 /// with the lowest short name (identity hash) wins.
 const ROOT_CLAIM_DELAY: u32 = 4;
 /// How long the parent's round number may lag behind that of other neighbours before this node stops preferring it, as
@@ -72,11 +72,11 @@ struct Route {
 #[derive(Debug)]
 pub(crate) struct Tree {
     route: Option<Route>,
-    /// The newest round that this node has had a route in, and its minimum distance during that round (Babel's
+    /// The newest round in which this node had a route, and its minimum distance to the root during that round (Babel's
     /// feasibility distance). A neighbour with a smaller distance cannot be a descendant of this node.
     feasible: (u16, u32),
-    /// The last round that this node started as the root. It started at `last_round`, and the next is due at
-    /// `next_round`.
+    /// The number of the last round that this node started as the root. `last_round` holds its start time, and
+    /// `next_round` the time at which the next one is due.
     own_round: u16,
     last_round: Instant,
     next_round: Instant,
@@ -84,7 +84,8 @@ pub(crate) struct Tree {
     stale_since: Option<Instant>,
     /// When the route to the root was lost.
     lost_since: Option<Instant>,
-    /// Rate-limits requests for a new round or, at the root, the rounds started on request.
+    /// Rate-limits this node's requests for a new round. At the root, it limits the rounds that are started on request
+    /// instead.
     round_requests: RateLimit,
     /// When to retry a rate-limited request for a round.
     request_round_at: Option<Instant>,
@@ -144,7 +145,7 @@ impl Tree {
         }
     }
 
-    /// Schedules the root's next periodic refresh of the tree earlier if the cluster is no longer idle.
+    /// Brings forward the root's next periodic refresh of the tree if the cluster is no longer idle.
     pub(crate) fn schedule_round(&mut self, now: Instant, idle: &IdleTimer) {
         self.next_round = self.next_round.min(idle.next_after(self.last_round).max(now));
     }
@@ -174,7 +175,7 @@ impl Tree {
         self.dirty = true;
     }
 
-    /// Returns the root, unless it is this node or its parent.
+    /// Returns the root, unless the root is this node or this node's parent.
     pub(crate) fn far_root<P: Peer>(&self, table: &Table<P>, links: &Links<P>) -> Option<MemberIndex> {
         let route = self.route?;
         let parent = links.get(route.parent?)?.row;
@@ -223,8 +224,8 @@ impl Tree {
         feasible.then(|| distance.saturating_add(link_cost(table, link)))
     }
 
-    /// Elects the root: the lowest short name among the current root, the live roots that neighbours can reach, and
-    /// this node.
+    /// Elects the member with the lowest short name as the root. The candidates are this node, the current root, and
+    /// the live roots that neighbours can reach.
     fn elect<P: Peer>(&self, table: &Table<P>, me: u32, links: &Links<P>, now: Instant) -> Option<u32> {
         let known = links.iter().filter_map(|(_, link)| link.advert.filter(|advert| advert.distance.is_some()));
         let live = known.map(|advert| advert.root).filter(|root| *root != me && table.find_live_short(*root).is_some());
@@ -269,7 +270,8 @@ impl Tree {
         Some(Route { root, round: round(slot), distance: Some(distance), parent: Some(slot) })
     }
 
-    /// Returns this root's next round number, which is newer than any that its neighbours know of, even a forged one.
+    /// Returns the number of the next round that this node starts as the root. It is newer than any round that the
+    /// neighbours know of, even a forged one.
     fn next_round<P: Eq>(&self, me: u32, links: &Links<P>) -> u16 {
         let last_sent = links.iter().filter_map(|(_, link)| link.advert).filter(|advert| advert.root == me);
         let newest = last_sent.fold(self.own_round, |round, advert| {
@@ -328,7 +330,8 @@ impl<P: Peer> Broadcast<P> {
         link.child = advert.parent;
         let me = cx.table.local_short_name(*cx.me);
         let route = self.tree.route;
-        // A neighbour that is in an old round or disagrees about the link's role has missed an advert.
+        // The neighbour has missed an advert if it disagrees about whether it is this node's parent, or if it is a
+        // child that is still in an old round.
         let parent = route.and_then(|route| route.parent) == Some(slot);
         let behind = route.is_some_and(|route| route.root == advert.root && is_newer(route.round, advert.round));
         if advert.child != parent || (behind && advert.parent) {
@@ -448,7 +451,7 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             // An advert for a better root (one with a lower short name) does not increase the backoff. This is safe
-            // because the root can improve at most once per member until it is lost.
+            // because, until the root is lost, each member can take over as a better root at most once.
             let lower = link.last_sent.is_some_and(|last_sent| advert.root < last_sent.root);
             link.adverts.sent(cx.now, link.path.timeout(), !lower);
             self.tree.needs_round &= !advert.hurry;

@@ -20,7 +20,7 @@ use crate::wire::streamed::Status;
 
 /// Maximum number of outstanding *orders* (requests to stream a range of parts) on a link.
 const MAX_ORDERS: usize = 1024;
-/// For this long after a stream request on a link, even small payloads are streamed over that link instead of being
+/// After a stream request on a link, even small payloads are streamed over that link for this long, instead of being
 /// pushed as datagrams.
 const STREAMING_FOR: Duration = Duration::from_secs(1);
 

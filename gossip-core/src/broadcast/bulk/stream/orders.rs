@@ -23,7 +23,8 @@ use crate::wire::{Item as _, Writer, tag};
 
 /// Maximum RTT for streaming. On longer paths, downloading from partners is faster and TCP suffers more from loss.
 const MAX_STREAM_RTT: Duration = Duration::from_millis(10);
-/// Initial limit on outstanding bytes. `MAX_WINDOW` stays below the 1 MiB that transports queue per peer.
+/// Initial limit on the bytes that have been requested but not yet received. `MAX_WINDOW` stays below the 1 MiB that
+/// transports queue per peer.
 const INITIAL_WINDOW: usize = 16 << 10;
 const MAX_WINDOW: usize = 768 << 10;
 /// If a stream request completes within this time, the window grows to `GROWTH` times the bytes that were outstanding.
@@ -168,7 +169,7 @@ impl<P: Peer> Bulk<P> {
         self.neighbours.review_by(cx.now + base_timeout(cx));
     }
 
-    /// Writes as many stream requests as the window allows. Returns whether some did not fit into the frame.
+    /// Writes as many stream requests as the window allows. Returns true if any of them did not fit into the frame.
     pub(in crate::broadcast::bulk) fn write_orders(
         &mut self,
         cx: &Cx<'_, P>,

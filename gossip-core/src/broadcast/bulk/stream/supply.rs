@@ -17,8 +17,8 @@ use crate::time::Instant;
 use crate::wire::streamed::{Order, Span};
 use crate::wire::{List, Writer};
 
-/// At high message rates, a neighbour that has asked for a payload to be streamed is expected to keep doing so for this
-/// long.
+/// How long a neighbour is expected to keep requesting streamed payloads after its last such request, when the message
+/// rate is high.
 const REMEMBERED: Duration = Duration::from_secs(30);
 /// Keepalive interval for a neighbour that is waiting for streamed parts, in multiples of [`base_timeout`].
 const KEEP_ALIVE_TIMEOUTS: u32 = 2;

@@ -24,7 +24,8 @@ const PROBES_PER_DRAW: u32 = 4;
 /// Minimum time between two comparisons of fingerprints. Computing the local fingerprint scans the whole table of
 /// heads.
 const COMPARISON_PAUSE: Duration = Duration::from_secs(1);
-/// Maximum backoff exponent for repeated requests while the two members' fingerprints keep differing in the same way.
+/// Maximum backoff exponent for repeated requests. Requests back off while the difference between the two members'
+/// fingerprints stays the same.
 const MAX_DOUBLINGS: u32 = 5;
 
 #[derive(Debug, Default)]

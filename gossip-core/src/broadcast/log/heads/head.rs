@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// A time on this node's clock in milliseconds. It is negative for a moment before that clock began.
+/// A time on this node's clock, in milliseconds. Times before the clock's epoch are negative.
 pub(super) type Millis = i64;
 
 pub(super) fn millis(time: Duration) -> Millis {
@@ -28,7 +28,7 @@ pub(super) struct Head {
     pub(super) short_name: u32,
     pub(super) first: Published,
     pub(super) last: Published,
-    /// All messages after `last`, up to and including this sequence number, are known not to be application messages.
+    /// No message after `last`, up to and including this sequence number, is an application message.
     pub(super) quiet_through: u64,
     /// Messages up to this sequence number are not expected, because they were published before this node joined or
     /// received before it restarted.
@@ -53,8 +53,8 @@ impl Head {
         }
     }
 
-    /// Extends the known range of a publisher's messages to include `message`, which this node received or learned of
-    /// from another member. This node expects to receive the messages published since `expected_since`.
+    /// Extends the known range of a publisher's messages to include `message`, which this node either received or heard
+    /// about from another member. This node expects to receive all messages published since `expected_since`.
     pub(super) fn add(&mut self, message: Published, quiet_through: u64, expected_since: Millis) {
         self.add_first(message);
         if message.number > self.last.number {

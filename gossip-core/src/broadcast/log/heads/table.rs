@@ -17,7 +17,7 @@ use crate::wire::heads::{BUCKETS, Head as WireHead};
 /// Number of heads retained for publishers that have since left or restarted. Up to twice as many may accumulate
 /// between cleanups.
 const MAX_ENDED: usize = 512;
-/// Upper bound on how much members disagree about a message's age.
+/// Maximum difference between two members' estimates of a message's age.
 const AGE_TOLERANCE: Millis = 1_000;
 /// Grace period for a missing message to arrive after it has become too old for this node's history.
 const ARRIVAL_TIME: Millis = 10_000;
@@ -141,7 +141,8 @@ impl Heads {
         record
     }
 
-    /// Whether this member is known to expect a message, and did not already receive it before a restart.
+    /// Whether this node knows that it should receive a message. Messages that it received before a restart are
+    /// excluded.
     pub(crate) fn is_expected(&self, origin: Identity, number: u64) -> bool {
         self.heads
             .get(&origin)
