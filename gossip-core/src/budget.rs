@@ -5,7 +5,8 @@
 
 use crate::config::{Config, ConfigError, ExtraConfig};
 
-/// Memory used by an idle node, and the additional memory for broadcast's links and initial table entries.
+/// Memory used by an idle node, and the extra memory that the broadcast protocol needs for its links and initial table
+/// entries.
 const FIXED_BYTES: usize = 4000 * size_of::<usize>();
 const FIXED_BROADCAST_BYTES: usize = 32_000;
 
@@ -139,7 +140,7 @@ impl ExtraConfig {
     }
 }
 
-/// Returns the number of bytes of the memory budget that each unit of a protocol's weight receives.
+/// Returns how many bytes of the memory budget a protocol gets per unit of weight.
 fn unit(memory: usize, config: &Config) -> Result<usize, ConfigError> {
     let mut fixed = FIXED_BYTES;
     let mut weights = MEMBERS + EVENTS + RELAY + TABLES;
@@ -155,7 +156,7 @@ fn unit(memory: usize, config: &Config) -> Result<usize, ConfigError> {
     }
 
     let unit = memory.saturating_sub(fixed) / weights;
-    // The smallest share is two units, and it must hold one datagram.
+    // Small shares, such as a relay queue, get only `2 * unit` bytes, which must be enough for one datagram.
     if unit < MIN_UNIT.max(config.transport.datagram_mtu / 2) {
         let must = "be larger: 128000 bytes are enough, or 100 times transport.datagram_mtu if that is more";
         return Err(ConfigError { field: "extra.memory", must });

@@ -1,4 +1,4 @@
-//! The errors for dropped packets and rejected commands.
+//! Error types for dropped packets and rejected commands.
 
 use core::fmt;
 
@@ -92,7 +92,7 @@ pub enum CommandError {
     },
     /// The node's id is not derived from this key pair.
     OtherId,
-    /// A name must have 1 to 64 bytes of letters, digits, `.`, `_` and `-`.
+    /// The name is invalid. It must be 1 to 64 bytes long and contain only letters, digits, `.`, `_` and `-`.
     InvalidName,
 }
 

@@ -68,7 +68,7 @@ pub enum Event<P> {
         /// The peer's address.
         peer: P,
     },
-    /// A join request from a member of another cluster was rejected, because neither side has configured the other as a
+    /// A join request from a member of another cluster was rejected, because neither side has the other configured as a
     /// contact. This usually means that a failed member's address has been reused. Call [`crate::Node::join`] to merge
     /// the clusters.
     Stranger {
@@ -168,13 +168,14 @@ pub enum Event<P> {
         /// The difference in milliseconds.
         ahead_ms: u64,
     },
-    /// The application polled too slowly, so this many events of one kind were dropped at this point in the stream. The
-    /// member table and the key-value store are still up to date. [`crate::Config::max_events`] lists the kinds.
+    /// Events of one kind were dropped at this point in the stream because the application polled too slowly. The value
+    /// is the number of dropped events. The member table and the key-value store are still up to date.
+    /// [`crate::Config::max_events`] lists the kinds.
     Lagged(u64),
-    /// This node has stopped applying backpressure for a slow member or one of its consumers, which is now missing
-    /// broadcast messages.
+    /// A member or one of its consumers is too slow, so this node no longer applies backpressure on its behalf. That
+    /// member is now missing broadcast messages.
     ///
-    /// The event is not repeated until that member has missed none for five minutes.
+    /// The event is not repeated until that member has gone five minutes without missing a message.
     /// [`crate::broadcast::Broadcasts::laggards`] reports how many messages it has missed.
     #[cfg(feature = "broadcast")]
     LeftBehind(NodeId),

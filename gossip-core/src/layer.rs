@@ -18,8 +18,8 @@ pub trait Layer<P: Peer> {
         port == self.port()
     }
 
-    /// Handles an event from the node. Returns true if the layer consumed it, which is the case for a direct message to
-    /// its port and for the outcome of one that it sent.
+    /// Handles an event from the node. Returns true if the layer consumed the event. A layer consumes direct messages
+    /// to its port, and the outcomes of the direct messages that it sent.
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool;
 
     /// Handles all expired timers.

@@ -56,7 +56,7 @@ pub(crate) struct Cx<'a, P> {
 }
 
 impl<P: Peer> Cx<'_, P> {
-    /// Records the round-trip time of a datagram to which a member responded immediately.
+    /// Records the round-trip time of a datagram that a member answered immediately.
     pub(crate) fn record_uplink_rtt(&mut self, row: MemberIndex, rtt: Duration) {
         self.uplink.backlog.note_jitter(self.now.saturating_sub(rtt), self.table.typical_jitter());
         self.uplink.answered(self.now, row.number(), rtt, self.table.live().len() <= 2);
@@ -107,18 +107,18 @@ pub(crate) struct Target<P> {
 }
 
 impl<P: Peer> Target<P> {
-    /// Targets an address with a datagram of up to the MTU.
+    /// Returns the target for a datagram to an address. The datagram may be as large as the MTU.
     pub(crate) fn to(addr: P) -> Self {
         Self { addr, lane: Lane::Datagram, max_len: None, row: None }
     }
 
-    /// Targets a member with a datagram. The datagram is encrypted for that member, even if another member advertises
-    /// the same address.
+    /// Returns the target for a datagram to a member. The datagram is encrypted for that member, even if another member
+    /// advertises the same address.
     pub(crate) fn member(table: &Table<P>, row: MemberIndex) -> Self {
         Self { row: Some(row), ..Self::to(table.row(row).addr.clone()) }
     }
 
-    /// Targets an address with a large, low-priority packet, using the stream lane if both ends have one. One packet in
+    /// Returns the target for a large, low-priority packet, using the stream lane if both ends have one. One packet in
     /// four is sent as a datagram anyway, in case the stream lane silently drops everything.
     pub(crate) fn preferring_stream(cx: &mut Cx<'_, P>, addr: P) -> Self {
         let row = cx.table.find_addr(&addr).filter(|row| cx.table.takes_frames(*row, cx.now));
@@ -127,7 +127,7 @@ impl<P: Peer> Target<P> {
         Self { addr, lane, max_len: None, row }
     }
 
-    /// Targets the sender of a received packet with a response.
+    /// Returns the target for a response to a received packet.
     pub(crate) fn answer(source: &Source<'_, P>) -> Self {
         Self { addr: source.addr.clone(), lane: Lane::Datagram, max_len: source.max_answer, row: source.row }
     }
@@ -160,7 +160,7 @@ pub(crate) trait Protocol<P: Peer> {
     fn has_gossip(&self) -> bool {
         false
     }
-    /// Fills the remaining space in a packet to a live member with gossip.
+    /// Piggybacks gossip in the remaining space of a packet that is addressed to a live member.
     fn piggyback(&mut self, _cx: &mut Cx<'_, P>, _packet: &mut Writer<'_>) {}
     /// Adds the data that is piggybacked on every ping and ack.
     #[cfg_attr(not(any(feature = "kv", feature = "broadcast")), allow(dead_code, reason = "membership is the probe"))]
@@ -185,9 +185,9 @@ const FIRST_CAPACITY: usize = 4;
 
 /// A bounded queue of intents (packets that are not encoded yet) for each lane.
 ///
-/// Datagrams are sent by priority, and in FIFO order within each priority. When their queue is full, the newest of
-/// those with the lowest priority is dropped. The stream queue is FIFO, and drops new intents when it is full. All
-/// drops are counted.
+/// Datagrams are sent by priority, and in FIFO order within each priority. When their queue is full, the newest
+/// lowest-priority datagram is dropped. The stream queue is FIFO, and drops new intents when it is full. All drops are
+/// counted.
 #[derive(Debug)]
 pub(crate) struct Intents<P, I> {
     /// The queued datagrams, with one queue per priority.
@@ -276,7 +276,8 @@ impl<P, I: Urgency> Intents<P, I> {
         }
     }
 
-    /// Returns the newest of the least urgent intents, so that the caller can batch more data into it.
+    /// Returns the most recently queued intent with the lowest priority, so that the caller can batch more data into
+    /// it.
     #[cfg(feature = "direct")]
     pub(crate) fn last_mut(&mut self) -> Option<&mut (Target<P>, I)> {
         self.datagrams.iter_mut().rev().find_map(VecDeque::back_mut)

@@ -14,8 +14,8 @@ pub mod port {
     pub const COMMITTEE: u8 = 4;
 }
 
-/// Reserved keys in the key-value store. An *own* key is in one member's namespace, and any member can write a *shared*
-/// key.
+/// Reserved keys in the key-value store. Each is either in one member's own namespace or *shared* (writable by any
+/// member).
 pub mod key {
     /// Shared key that lists the committee's members.
     pub const COMMITTEE: &[u8] = b"_committee";
@@ -41,7 +41,7 @@ pub mod key {
 
 /// Reserved keys in the committee's linearizable store.
 pub mod agreed {
-    /// The target size up to which the committee grows automatically.
+    /// Key that holds the size to which the committee grows automatically.
     pub const GROWTH: &str = "_committee";
     /// Prefix of the permits that authorise starting an at-most-once task.
     pub const PERMITS: &str = "started/";

@@ -131,7 +131,7 @@ impl<P: Peer> Snapshot<'_, P> {
     }
 }
 
-/// The progress of encoding a snapshot in chunks with [`Snapshot::piece`], which avoids copying a large store or
+/// Tracks progress while [`Snapshot::piece`] encodes a snapshot in chunks. Chunking avoids copying a large store or
 /// blocking the node for long.
 ///
 /// After the last chunk, write [`Self::count`] at its offset in the snapshot, and then append the [`SnapshotSum`] of

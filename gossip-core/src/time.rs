@@ -69,7 +69,8 @@ fn earliest_of(deadlines: &[Option<Instant>]) -> Option<Instant> {
     (first < Instant::FAR_FUTURE).then_some(first)
 }
 
-/// A token bucket measured in time. Each operation costs the time that the configured rate takes to replenish it.
+/// A token bucket measured in time. The cost of an operation is the time needed to refill its tokens at the configured
+/// rate.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Throttle(TokenBucket);
 

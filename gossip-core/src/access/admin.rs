@@ -115,8 +115,8 @@ impl Admin {
         Ok(Grant { list: List::sign(&self.realm, &self.key_pair, number, date, key, body), key: Secret::new(*key) })
     }
 
-    /// Returns the members that the view's current list and all its rival (concurrently signed) lists admit. Each comes
-    /// with the time at which its card (certificate) was last seen.
+    /// Returns the members admitted by both the view's current list and all rival (concurrently signed) lists, each
+    /// with the time its card (certificate) was last seen.
     fn members(&self, view: &View, date: u32) -> Vec<(Entry, u32)> {
         let cards: BTreeSet<Entry> =
             view.all_cards().filter(|card| card.is_valid(&self.realm)).map(|card| card.entry).collect();
@@ -148,7 +148,7 @@ fn inherited(view: &View) -> Body {
         body.closed.extend(&list.body.closed);
         body.closed_below = body.closed_below.max(list.body.closed_below);
         // When concurrently signed lists are merged, repeat their expulsions, because each part of the cluster has seen
-        // only those of its own list.
+        // only the expulsions in its own list.
         body.expelled.extend(list.body.expelled.iter().filter(|_| !view.rivals.is_empty()));
     }
     body

@@ -1,4 +1,5 @@
-//! The cryptography of access control: Ed25519, SHA-256, HKDF, HPKE (RFC 9180), and the cipher that encrypts packets.
+//! Cryptographic primitives for access control: Ed25519, SHA-256, HKDF, HPKE (RFC 9180), and the cipher that encrypts
+//! packets.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -196,8 +196,8 @@ impl<P: Peer> Access<P> {
         let answer = if ask.held == head.key {
             Answer::Same
         } else if let Err(refusal) = grant.list.check_member(&ask.card.entry, unix_seconds(context.unix_ms)) {
-            // A refusal stops the requester from using its key, so send one only if this node's list may be a successor
-            // of the requester's list.
+            // A refusal stops the requester from using its key, so refuse only if this node's access list may supersede
+            // the requester's.
             let is_successor = ask.held == KeyHash::default() || grant.list.may_retire(&ask.held);
             if is_successor { Answer::Refuse(head, refusal) } else { Answer::Same }
         } else {

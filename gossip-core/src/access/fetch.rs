@@ -35,8 +35,8 @@ pub(super) struct Fetch<P> {
 }
 
 impl<P: Clone + PartialEq> Fetch<P> {
-    /// Starts a download. The caller must have verified the header's signature, because this allocates the length that
-    /// the header states.
+    /// Starts a download. The caller must have verified the header's signature, because this allocates a buffer of the
+    /// length given in the header.
     pub(super) fn new(realm: &Realm, now: Instant, head: Head, key: Secret) -> Self {
         let len = head.body_len as usize;
         let pieces = len.div_ceil(PIECE_LEN);
@@ -60,7 +60,7 @@ impl<P: Clone + PartialEq> Fetch<P> {
         self.sources.truncate(MAX_SOURCES);
     }
 
-    /// Whether the download needs no more members to fetch from: it has enough of them, and pieces are arriving.
+    /// Whether the download already has enough members to fetch from, and pieces are arriving.
     pub(super) fn has_enough_sources(&self) -> bool {
         self.sources.len() == MAX_SOURCES && usize::from(self.retries) < MAX_SOURCES
     }

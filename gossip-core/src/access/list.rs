@@ -61,7 +61,7 @@ pub(super) struct Body {
     pub(super) retired: Vec<KeyHash>,
     /// The revoked invites, each with the number of the list that revoked it.
     pub(super) closed: Vec<(u32, InviteId)>,
-    /// Revokes invites in bulk: every invite that was issued under an access list with a lower number is revoked.
+    /// All invites issued under access lists numbered below this value are revoked.
     pub(super) closed_below: u32,
     /// The members that remain admitted even if their invite is revoked or expires, in ascending order. Each comes with
     /// the time at which its card (certificate) was last seen.
@@ -172,7 +172,7 @@ impl List {
         if self.body.keeps(entry) { Ok(()) } else { self.check_invite(&entry.invite, unix_secs) }
     }
 
-    /// Whether this list admitted the member at signing time, so that the member may have received the list's key.
+    /// Whether this list admitted the member at signing time. If so, the member may have received the list's key.
     pub(super) fn admits(&self, entry: &Entry) -> bool {
         self.check_member(entry, self.head.date).is_ok()
     }

@@ -1,5 +1,5 @@
-//! The messages by which members exchange the cluster key and the access list. No response is longer than its request,
-//! which prevents traffic amplification.
+//! The messages that members use to exchange the cluster key and the access list. No response is longer than its
+//! request, which prevents traffic amplification.
 //!
 //! ```text
 //! ASK    ->  SAME, REFUSE or GIVE     encrypted with a key that any invite yields
@@ -34,7 +34,8 @@ pub(super) struct Ask {
     pub(super) held: KeyHash,
     pub(super) ephemeral: [u8; 32],
     pub(super) card: Card,
-    /// The request's signature, made with the requester's access key, which the card (its certificate) vouches for.
+    /// The request's signature, made with the requester's access key. The requester's card (certificate) certifies that
+    /// key.
     pub(super) signature: Signature,
 }
 

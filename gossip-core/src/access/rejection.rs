@@ -37,7 +37,7 @@ impl<P: Peer> Access<P> {
             return;
         }
         if !self.is_conclusive(&head, refusal, unix_seconds(context.unix_ms)) {
-            // Report the refusal, unless it would replace the reason for an existing rejection.
+            // Report the refusal, but do not overwrite the reason for an existing rejection.
             if self.rejection.is_none() || self.refusal.is_none() {
                 self.refusal = Some(refusal);
             }

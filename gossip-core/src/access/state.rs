@@ -48,8 +48,8 @@ pub struct AccessStatus {
     pub is_shut_out: bool,
     /// Whether two changes were made concurrently. The cluster stays split until the next change merges them.
     pub has_rival: bool,
-    /// Whether a newer access list refused the node while it was running. The node then neither uses nor shares its key
-    /// until it obtains a list that is at least as new, which usually requires a new invite.
+    /// Whether a member with a newer access list refused this node while it was running. The node then neither uses nor
+    /// shares its key until it obtains a list that is at least as new, which usually requires a new invite.
     pub is_suspended: bool,
     /// Whether the node's invite was issued under a newer access list than the one that the node has. This means that
     /// an access change was lost or has not reached the node yet.
@@ -205,7 +205,7 @@ impl<P: Peer> Access<P> {
         Keyring::from_keys([Some(&*key)]).unwrap_or_default()
     }
 
-    /// Returns the key-value entry that publishes this node's card (certificate): its key, value and TTL.
+    /// Returns the key, value and TTL of the store entry that publishes this node's card (certificate).
     ///
     /// The key includes the invite's id, so a machine that reuses a member id does not overwrite a card from another
     /// invite. When the member is expelled, the admin can therefore also find the invites that earlier machines used.

@@ -1,4 +1,4 @@
-//! Tests each check of the access protocol with a packet or list that only that check rejects.
+//! Tests each of the access protocol's checks in isolation, using a packet or list that passes all the others.
 
 mod refusals;
 

@@ -51,7 +51,7 @@ use crate::peer::Peer;
 /// Prefix of the keys that hold contributions.
 const PREFIX: &str = crate::reserved::key::AGGREGATES;
 
-/// The contributions under one name.
+/// The values that members have contributed under one name.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Aggregate {
     /// The contributed values and their statistics.
@@ -113,7 +113,7 @@ struct StoredContribution {
     age: Duration,
 }
 
-/// Finds the contribution of a member in the store.
+/// Looks up a member's contribution in the store.
 fn find(kv: &Kv<'_>, unix_ms: u64, of: NodeId, key: &str) -> Option<StoredContribution> {
     let content = kv.content(Scope::Own(of), key.as_bytes())?;
     let latest = content.siblings().and_then(|register| register.values().last());
@@ -127,7 +127,7 @@ impl<'a, P: Peer> Aggregates<'a, P> {
         Self { node }
     }
 
-    /// Returns the names under which live members contribute.
+    /// Returns the names of the aggregates that live members contribute to.
     pub fn names(&self) -> BTreeSet<String> {
         let kv = self.node.kv();
         let keys = self.live().flat_map(|member| kv.keys(Some(Scope::Own(member.id)), PREFIX.as_bytes()));

@@ -43,7 +43,7 @@ pub(super) struct Address<P> {
     pub(super) addr: P,
     /// Whether a join has been started through this address.
     is_joined: bool,
-    /// The time since which no live member has had this address, or `None` if one has it. Copied from the address book.
+    /// When this address started to count as missing, or `None` if a live member has it. Copied from the address book.
     pub(super) missing_since: Option<Instant>,
 }
 

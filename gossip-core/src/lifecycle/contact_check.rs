@@ -27,7 +27,7 @@ const ADDRESS_TIMEOUT: Duration = Duration::from_secs(8);
 const REDISCOVERY_RETRIES: u32 = 6;
 /// Interval between checks while contacts are unresponsive.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum number of members from which this node copies the key-value store.
+/// Maximum number of members to copy the key-value store from.
 const MAX_SOURCES: usize = 16;
 
 /// How much of the cluster this node has heard from. Each level includes the previous one.
@@ -104,7 +104,8 @@ impl<P: Peer> ContactCheck<P> {
         self.check_at
     }
 
-    /// Records which contacts have responded when the node first has a peer. The initial sync copies their keys.
+    /// When the node gets its first peer, records which contacts have responded so far. The initial sync copies their
+    /// keys.
     pub(super) fn begin(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
         if !self.has_begun() {
             self.first_peer_at = Some(now);

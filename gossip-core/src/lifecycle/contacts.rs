@@ -18,7 +18,7 @@ use crate::time::{Instant, earliest};
 const MIN_LOOKUP_BACKOFF: Duration = Duration::from_millis(500);
 const MAX_LOOKUP_BACKOFF: Duration = Duration::from_secs(30);
 
-/// The contacts (seed nodes) of a node. Each is retried for as long as it is configured and is not a member.
+/// The contacts (seed nodes) of a node. Each configured contact is retried whenever it is not a member.
 ///
 /// The driver must resolve the names returned by [`Self::poll_lookup`], and pass in all of the node's events.
 #[derive(Debug)]
@@ -140,7 +140,7 @@ impl<P: Peer> Contacts<P> {
         self.refresh(node, now);
     }
 
-    /// Tracks the members at the contacts' addresses. Call it with every event of the node.
+    /// Tracks the members at the contacts' addresses. Call it for every event that the node emits.
     pub fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
         match event {
             Event::Members(_) | Event::Join { .. } | Event::Lagged(_) => {}

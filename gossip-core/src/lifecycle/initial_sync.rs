@@ -37,7 +37,7 @@ pub(super) struct InitialSync {
     /// Whether the restored state shows that the node has had peers.
     had_peers: bool,
     has_fixed_address: bool,
-    /// How long a node that is its own only contact waits for other members to find it.
+    /// How long a node waits for other members to find it if its only contact is itself.
     pub(super) sole_contact_wait: Duration,
     /// Whether the application has joined through an address that is not among the contacts.
     pub(super) awaits_join: bool,
@@ -76,7 +76,7 @@ struct Listing {
     grown_at: Instant,
 }
 
-/// The member with which the keys are compared.
+/// The member that this node syncs its keys with.
 #[derive(Clone, Copy, Debug)]
 struct Source {
     id: NodeId,
@@ -197,8 +197,8 @@ impl InitialSync {
 
 impl Listing {
     /// Whether members or metadata are missing and still arriving. Once the `expected` number of members has arrived (0
-    /// means unknown), more members do not count as progress, because a growing cluster would otherwise keep joining
-    /// nodes waiting.
+    /// means unknown), more members do not count as progress, because a node could otherwise wait for as long as the
+    /// cluster keeps growing.
     fn is_pending<P: Peer>(&mut self, node: &Node<P>, expected: usize, now: Instant) -> bool {
         let rows = node.members().since_start().len();
         let complete = rows.saturating_sub(node.membership().missing_profiles());
@@ -287,7 +287,7 @@ pub(super) fn is_full<P: Peer>(node: &Node<P>) -> bool {
     node.lacks_memory_for_keys() || node.kv().len() + node.kv().deleted_counters() >= node.config().kv.max_entries
 }
 
-/// Returns how many milliseconds earlier a member started than this node, by comparing their generations.
+/// Returns how long before this node a member started, in milliseconds, based on their generations.
 pub(super) fn head_start_ms<P: Peer>(node: &Node<P>, id: NodeId) -> u64 {
     let member = node.members().get(id).filter(|member| member.status.is_live());
     member.map_or(0, |member| node.identity().generation.saturating_sub(member.generation))

@@ -10,9 +10,9 @@ use crate::time::{Instant, earliest};
 
 /// Fetches the cluster's members and keys, and reports when it has them. A later partition does not affect readiness.
 ///
-/// A node with no contact but itself becomes a cluster of one, after a short delay in which former peers can find it. A
-/// node whose contacts are all unresponsive is not ready while it is alone. If only other new nodes have found it, it
-/// waits up to `membership.join_timeout` for a contact.
+/// A node with no contact other than itself becomes a cluster of one, after a short delay that lets former peers find
+/// it. A node whose contacts are all unresponsive is not ready while it is alone. If only other new nodes have found
+/// it, it waits up to `membership.join_timeout` for a contact.
 #[derive(Debug)]
 pub struct Readiness<P> {
     initial_sync: InitialSync,
@@ -43,7 +43,7 @@ impl<P: Peer> Readiness<P> {
         self.initial_sync.awaits_join = true;
     }
 
-    /// Handles an event of the node. Call it with every event.
+    /// Handles an event. Call it for every event that the node emits.
     pub fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
         let is_own = |addr| node.members().at(addr).is_some_and(|member| member.id == node.identity().id);
         match event {

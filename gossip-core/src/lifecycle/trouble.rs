@@ -38,7 +38,7 @@ pub enum ContactFault {
     ForeignKey,
     /// This node has no peers, and has received packets that it could not decode.
     Unreadable,
-    /// The contact used to be a live member, but now neither it nor any other contact is one.
+    /// The contact used to be a live member, but none of the contacts is live any more.
     Gone,
     /// The cluster has rejected this node's invite. This is reported for all contacts that are not members.
     #[cfg(feature = "access")]

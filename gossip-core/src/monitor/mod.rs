@@ -29,7 +29,7 @@ use crate::wire::{Writer, tag};
 
 /// Number of probe intervals after a change during which pings and acks carry this node's write count.
 const ACTIVE_INTERVALS: u32 = 3;
-/// Number of periodic lag checks that may pass between a member's failure and the first sign of it on this node.
+/// Number of periodic lag checks that may run before this node sees the first sign of a member's failure.
 const DETECTION_CHECKS: usize = 3;
 /// Maximum number of entries in [`MonitorState::ahead`].
 const MAX_AHEAD: usize = 16;
@@ -50,7 +50,7 @@ pub(crate) struct MonitorState {
     checked: Instant,
     /// The time until which pings and acks carry this node's write count.
     active_until: Instant,
-    /// Write counts reported by other members that exceed this node's, in ascending order, each with its arrival time.
+    /// Other members' write counts that are higher than this node's, in ascending order, each with its arrival time.
     ahead: VecDeque<(Instant, u64)>,
     /// When this node was last known to be up to date with another member.
     up_to_date_at: Instant,
@@ -229,8 +229,8 @@ impl MonitorState {
         }
         for (id, silent) in self.silent.iter_mut().filter(|(_, silent)| silent.not_before <= cx.now) {
             if silent.lagging_since.is_none() {
-                // The members that probe this member may have noticed its silence long before this node did, so take
-                // their lag report into account.
+                // Other nodes may have found this member unresponsive long before this node did, so take their lag
+                // report into account.
                 silent.seen = silent.seen.min(self.seen.1.saturating_sub(self.reports.missing_writes(*id)));
                 silent.lagging_since =
                     (silent.seen < self.seen.1).then(|| self.reports.lagging_since(*id).unwrap_or(cx.now));
@@ -277,7 +277,7 @@ impl MonitorState {
         }
     }
 
-    /// The lag of this node, if it has lasted for a probe interval.
+    /// Returns this node's lag, if it has been lagging for at least one probe interval.
     fn own_lag(&self, now: Instant, interval: Duration) -> Option<Lag> {
         let ((since, _), (_, most)) = (self.ahead.front()?, self.ahead.back()?);
         let lag = Lag { writes: most.saturating_sub(self.seen.1), bytes: 0, time: now.since(*since) };

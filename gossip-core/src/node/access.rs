@@ -24,8 +24,8 @@ use crate::time::Instant;
 const FANOUT: usize = 4;
 /// Maximum number of pings per call of [`Node::members_without_key`].
 const MAX_PINGS: usize = 32;
-/// Interval at which the node checks that its card (member certificate) is published, or requests the cluster key if
-/// the node has no usable key.
+/// How often the node checks that its card (member certificate) is published. A node without a usable cluster key
+/// requests one at the same interval.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 const CARD_RENEWAL: Duration = Duration::from_secs(24 * 3600);
 
@@ -38,9 +38,9 @@ pub(super) struct AccessLayer<P> {
 }
 
 impl<P: Peer> AccessLayer<P> {
-    /// Whether `from` is expected to encrypt with a key that this node does not have, which is then not reported. After
-    /// a key change, live members use the old key until they have switched, and expelled members use it until their
-    /// request for the new key is refused.
+    /// Whether `from` is expected to use a key that this node does not have. If so, the unknown key is not reported.
+    /// After a key change, live members use the old key until they have switched, and expelled members use it until
+    /// their request for the new key is refused.
     pub(super) fn expects_other_key(&self, table: &Table<P>, from: &P) -> bool {
         let Some(row) = table.find_addr(from).map(|index| table.row(index)) else { return false };
         row.status.is_live() || self.state.expelled().iter().any(|expelled| expelled.id == row.member.id)
@@ -112,7 +112,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Returns the members that the latest change of the access list expelled, each with its last known generation.
+    /// Returns the members expelled by the latest access list change, each with its last known generation.
     pub fn expelled(&self) -> &[Identity] {
         self.access.as_ref().map_or(&[], |access| access.state.expelled())
     }
@@ -147,8 +147,8 @@ impl<P: Peer> Node<P> {
         Ok(())
     }
 
-    /// Returns the live members from which this node has not received a packet with the current key, and pings some of
-    /// them. To wait for a change to complete, call it until the result is empty.
+    /// Returns the live members that this node has not yet seen using the current key, and pings some of them. To wait
+    /// for a change to complete, call it until the result is empty.
     pub fn members_without_key(&mut self, now: Instant) -> Vec<NodeId> {
         let cx = &mut self.shared.cx(now);
         let Some(seal) = &self.seal else { return Vec::new() };

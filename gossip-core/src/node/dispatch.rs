@@ -158,14 +158,14 @@ impl<P: Peer> Node<P> {
     ) {
         let (handler, required) = lookup(section.tag);
         if trust < required {
-            // Count the ignored section only if its sender has not joined, and not if the sender is a member at an
-            // unexpected address.
+            // Count only sections from senders that have not joined. A member at an unexpected address does not count.
             self.shared.stats.ignored_sections += u64::from(trust < Trust::Admitted);
             return;
         }
         #[cfg(any(feature = "broadcast", feature = "kv"))]
         if let Some(hand_over) = &self.hand_over {
-            // While this node hands over its writes and messages, any section may be a confirmation that it awaits.
+            // During a hand-over, this node is waiting for others to confirm its writes and messages, so check every
+            // section for a confirmation.
             if let Some(section) = section.decode() {
                 (hand_over.handle_response)(self, now, source, &section);
             }

@@ -1,5 +1,5 @@
-//! Hand-over of this node's writes and messages, before it leaves or when it is flushed. The node requests receipts
-//! from a few members (the *targets*, see [`HandoffTargets`]) and resends whatever they are missing.
+//! Hands this node's writes and messages over to other members, before a graceful leave or during a flush. The node
+//! requests receipts from a few members (the *targets*, see [`HandoffTargets`]) and resends whatever they are missing.
 
 use alloc::boxed::Box;
 use core::fmt;
@@ -48,7 +48,7 @@ pub(super) struct HandOver<P: Peer> {
     messages: MessageHandOver,
     /// When the next round of receipt requests is due. `None` once the hand-over has ended.
     pub(super) round_at: Option<Instant>,
-    /// When any of the members that were asked for receipts last responded.
+    /// When a member last responded to a receipt request.
     answered_at: Instant,
     /// When a member last confirmed a write or message that it had not confirmed before.
     progress_at: Instant,
@@ -121,8 +121,8 @@ impl<P: Peer> Node<P> {
         self.continue_hand_over(now);
     }
 
-    /// Adds all writes and messages accepted so far to the hand-over, and schedules its next round of receipt requests
-    /// for now.
+    /// Adds all writes and messages accepted so far to the hand-over, and makes the next round of receipt requests due
+    /// immediately.
     fn begin_hand_over(&mut self, now: Instant) -> &mut HandOver<P> {
         // A node may flush any number of times, so the messages and targets of finished flushes must not accumulate.
         self.hand_over.take_if(|previous| previous.is_flush && previous.round_at.is_none());
@@ -161,7 +161,7 @@ impl<P: Peer> Node<P> {
         unconfirmed
     }
 
-    /// Asks the hand-over's target members which writes and messages they have received, if the next round is due.
+    /// If the next round is due, asks the hand-over's target members which writes and messages they have received.
     fn continue_hand_over(&mut self, now: Instant) {
         let cx = &mut self.shared.cx(now);
         let Some(hand_over) = &mut self.hand_over else { return };

@@ -42,7 +42,7 @@ pub struct Recovery<'a, P: Peer> {
     members: Vec<SavedMember<P>>,
     /// The members listed in the last journal record that came from `Node::member_record`.
     known_members: Option<Vec<FormerMember<P>>>,
-    /// Whether a snapshot has been restored and that snapshot specifies its position in the journal.
+    /// Whether the restored snapshot, if any, records its position in the journal.
     has_position: bool,
 }
 
@@ -164,7 +164,7 @@ impl<P: Peer> Recovery<'_, P> {
         }
         if !self.has_position {
             // A snapshot without a position has an old-format journal of individual writes. Merging those requires a
-            // complete causal context, so first mark every write that the restored keys reference as seen.
+            // complete causal context, so first add all writes referenced by the restored keys to that context.
             self.node.kv.mark_ahead_seen(&self.node.shared.cx(self.now), &mut self.replay);
         }
         Ok(())

@@ -59,7 +59,7 @@ impl<P: Peer> Node<P> {
         self.seal.as_ref().map(|seal| seal.keyring())
     }
 
-    /// Returns the other live members, each with the key that encrypts packets to it, or `None` if they are sent in
+    /// Returns each live peer and the key that encrypts packets to it. The key is `None` if the packets are sent in
     /// plaintext.
     ///
     /// Once no member uses a secondary key (any keyring line after the first), you can remove it from every member's

@@ -71,7 +71,7 @@ impl Purpose {
         matches!(self, Self::Membership(Intent::Join { .. } | Intent::Cookie(_) | Intent::Welcome { .. }))
     }
 
-    /// Whether the packet requests the profiles of members: their metadata, and the relays that reach them.
+    /// Whether the packet requests member profiles, which contain each member's metadata and relays.
     fn is_profile_request(&self) -> bool {
         matches!(self, Self::Membership(membership::Intent::ProfileRequest(_)))
     }
@@ -220,8 +220,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Whether the queue on this node's network link is so long that only urgent packets may be sent. A leaving node
-    /// ignores the queue, because it has little time to hand over its writes and no longer needs its pings to be on
-    /// time.
+    /// ignores the queue, because it has little time to hand over its writes and it no longer matters if its pings are
+    /// delayed.
     fn is_uplink_full(&self) -> bool {
         self.membership.accepts_commands() && self.shared.now < self.shared.uplink.backlog.has_room_at()
     }
@@ -367,7 +367,7 @@ impl<P: Peer> Node<P> {
             }
         }
 
-        // On a path that drops large datagrams, only the probe for the path's MTU may have full size.
+        // On a path that drops large datagrams, only MTU probes may be full-size.
         let is_mtu_probe = matches!(purpose, Purpose::Membership(membership::Intent::PathProbe(_)));
         if to.lane == Lane::Datagram && !is_mtu_probe && cx.table.paths.sizes.is_narrow(cx.now, &to.addr) {
             #[cfg(feature = "sealed")]
@@ -460,7 +460,8 @@ impl<P: Peer> Node<P> {
         if lane == Lane::Datagram && self.may_send_non_urgent() {
             self.fill_with_gossip(now, row, packet, kind);
         }
-        // A member that joins over a stream needs the key-value store's fingerprint to learn that it has all keys.
+        // A member that joins over a stream needs the key-value store's fingerprint to tell whether it has all the
+        // keys.
         #[cfg(feature = "kv")]
         if lane == Lane::Stream && kind == PacketKind::Probe {
             self.kv.piggyback_on_probe(&mut self.shared.cx(now), packet);
@@ -514,7 +515,7 @@ impl<P: Peer> Node<P> {
         }
 
         let mut len = packet.len();
-        // Returns the number of bytes that were written since its last call.
+        // This closure returns the number of bytes written since it was last called.
         let mut newly_written_bytes =
             |packet: &Writer<'_>| (packet.len() - core::mem::replace(&mut len, packet.len())) as u64;
         if kind == PacketKind::Probe {

@@ -10,8 +10,8 @@ use crate::membership::{ME, MemberIndex, Status, Table};
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// Number of attempts to find a second relay, including the current attempt, after which the relay in use is reported
-/// as the only one.
+/// After this many attempts to find a second relay (counting the one in progress), the current relay is reported as the
+/// only one.
 const BACKUP_ATTEMPTS: u8 = 3;
 
 /// How a node reaches a member when it does not simply send to the member's advertised address. It is returned by

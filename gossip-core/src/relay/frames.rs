@@ -56,7 +56,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Tries to connect to the members that datagrams reach directly, but whose stream frames are relayed or
+    /// Tries to connect to members that are directly reachable by datagram, but whose stream frames are relayed or
     /// fragmented.
     pub(super) fn probe_streams(&mut self, cx: &mut Cx<'_, P>) {
         let is_due = |routes: &mut PeerRoutes<P>| routes.stream_probes.next.take_if(|at| *at <= cx.now).is_some();

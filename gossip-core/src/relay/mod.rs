@@ -60,7 +60,7 @@ use crate::wire::relay::{Carried, Path};
 pub const DEFAULT_RELAY_LIMIT: u64 = 16 << 20;
 /// The interval of periodic route maintenance.
 const SWEEP: Duration = Duration::from_secs(1);
-/// Maximum number of queued path probes, and of addresses that are joining over the stream lane.
+/// Maximum length of each of two lists: the queued path probes, and the join handshakes in progress on the stream lane.
 const MAX_WAITING: usize = 256;
 /// Backpressure threshold: no new stream frames are built while this many fragments of this node's own frames are
 /// queued.
@@ -85,13 +85,13 @@ pub(crate) struct Relay<P> {
     /// Whether any member is known to be behind NAT.
     has_seen_nat: bool,
     routes: BTreeMap<MemberIndex, Box<PeerRoutes<P>>>,
-    /// The members for which a path search is running.
+    /// The members with a path search in progress.
     searched: Vec<MemberIndex>,
     /// Relays that have worked, most recent first. Initially this is the contact through which the node joined.
     recent_relays: Vec<MemberIndex>,
     budget: search::Budget,
     nat: Nat<P>,
-    /// The addresses that are joining over the stream lane, with their expiry times.
+    /// The join handshakes in progress on the stream lane, each with the peer's address and an expiry time.
     joining: Vec<(P, Sender, Instant)>,
     /// The sender of the most recent stream frame that belonged to a join or an access control exchange, or came from a
     /// member behind NAT. The transport should keep its inbound connection, even if the address is not a member's.
@@ -257,7 +257,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Runs the due timers. `has_room` indicates that the uplink has capacity for more than probes.
+    /// Runs the due timers. `has_room` indicates that the uplink has capacity for packets other than probes.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, has_room: bool) {
         self.unpolled = [None; 2];
         if self.timer.take_if(|timer| *timer <= cx.now).is_none() || !membership.accepts_commands() {

@@ -26,8 +26,8 @@ const LANES: [Lane; 2] = [Lane::Datagram, Lane::Stream];
 /// Minimum interval between probes to an unverified address that was learned from a packet's source.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Returns the extra delay to expect for probe replies on every path, because the member or this node is slow to read
-/// its packets.
+/// Returns the extra delay to expect for probe replies when the member or this node is slow to read packets. The delay
+/// applies to every path.
 pub(super) fn echo_delay<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex) -> Duration {
     cx.table.ack_delay(row, cx.now).max(cx.table.paths.own_delay.lag.delay())
 }
@@ -119,7 +119,7 @@ impl<P: Peer> Relay<P> {
 
     fn handle_relayed(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, relay: MemberIndex, path: &Path<P>) {
         if path.echo == 0 {
-            // Send the echo to a member behind NAT through its own relay.
+            // If the member is behind NAT, send the echo through that member's own relay.
             let is_behind_nat = self.is_behind_nat(cx.table, row);
             let next_hop = if is_behind_nat {
                 self.next_hop(cx.table, cx.now, row, Lane::Datagram)
@@ -219,7 +219,7 @@ impl<P: Peer> Relay<P> {
         );
     }
 
-    /// Switches to an address from which the member has echoed a probe.
+    /// Switches to an address that the member has verified by echoing a probe from it.
     fn use_verified_address(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: &P, lane: Lane, is_only: bool) {
         let is_own = cx.table.row(row).addr == *addr;
         let was_direct = matches!(self.next_hop(cx.table, cx.now, row, lane), NextHop::Direct(..));

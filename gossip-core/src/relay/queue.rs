@@ -20,7 +20,7 @@ const IDLE_CAPACITY: usize = 16 << 10;
 #[derive(Debug)]
 pub(crate) struct Envelope<P> {
     pub(crate) to: P,
-    /// The member table index and short name of the member that is the next hop.
+    /// The next hop's member table index and short name.
     pub(crate) hop: (MemberIndex, u32),
     pub(crate) tag: u8,
     /// The header of the packet section that will carry the payload.

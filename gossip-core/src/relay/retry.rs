@@ -46,8 +46,8 @@ pub(super) struct BackupSearch {
 }
 
 impl<P: Peer> Relay<P> {
-    /// Records a packet that could not be sent to a member as a plain datagram, and probes for better paths if that is
-    /// due.
+    /// Records a packet that could not be sent to a member as a plain datagram, and probes for better paths if a retry
+    /// is due.
     pub(crate) fn record_detour(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
         let (now, uses) = (cx.now, if self.is_behind_nat(cx.table, row) { PACKETS_PER_RETRY } else { 0 });
         let retry = &mut self.routes_mut(cx, row).retry;

@@ -215,8 +215,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Chooses another member to ask for the missing profile of the member `row`, or returns `None` to ask `row`
-    /// itself.
+    /// Chooses which member to ask for the missing profile of `row`. Returns `None` to ask `row` itself.
     ///
     /// Asking `row` may be impossible, because the relays that reach it are listed in the missing profile.
     pub(crate) fn profile_source(&self, cx: &mut Cx<'_, P>, row: MemberIndex) -> Option<MemberIndex> {
@@ -233,8 +232,8 @@ impl<P: Peer> Relay<P> {
         table.sample(cx.rng, 1, is_known).first().copied().filter(|_| cx.rng.below(2) == 0).or(recent_relay)
     }
 
-    /// Records a datagram that came from a member's advertised address and names no relay, which shows that the member
-    /// uses no relays.
+    /// Records that a datagram came from a member's advertised address without naming a relay. This shows that the
+    /// member uses no relays.
     pub(crate) fn record_direct_datagram(&mut self, row: MemberIndex) {
         if let Some(routes) = self.routes.get_mut(&row).filter(|routes| routes.advertised_relay.is_some()) {
             (routes.advertised_relay, routes.route.via) = (None, None);

@@ -70,7 +70,7 @@ impl Search {
 pub(super) struct Budget {
     /// The rate limit for probes through untested relays.
     pub(super) untested: Throttle,
-    /// The position in the list of live members from which the next untested relay is taken.
+    /// The index of the next untested relay in the list of live members.
     cursor: usize,
     /// The end times of the last two unnecessary searches, in which the original path turned out to work.
     pub(super) unnecessary_searches: [Option<Instant>; 2],
@@ -171,8 +171,7 @@ impl<P: Peer> Relay<P> {
         if is_lossy && !self.has_seen_nat { LOSSY_ROUNDS } else { 0 }
     }
 
-    /// Tests whether `helper` can relay packets to an unresponsive member, after it has reached that member in an
-    /// indirect ping.
+    /// Tests whether `helper` can relay packets to an unresponsive member that it has reached with an indirect ping.
     pub(super) fn try_helper(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, helper: MemberIndex) {
         let next = self.routes_of(cx.table, row).and_then(|routes| routes.search.next);
         if next.is_some_and(|(round, _)| round >= self.lossy_rounds(cx)) {

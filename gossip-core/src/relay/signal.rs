@@ -1,4 +1,4 @@
-//! Signals with which the protocols report connectivity events to the relay layer.
+//! Connectivity events that the protocols report to the relay layer.
 
 use alloc::vec::Vec;
 
@@ -52,7 +52,7 @@ impl<P> Signals<P> {
         }
     }
 
-    /// Returns the address at which this node joined through a member. If the member is behind NAT, this differs from
+    /// Returns the address that this node used to join through a member. If the member is behind NAT, this differs from
     /// its advertised address.
     pub(crate) fn contact_address(&self, member: NodeId) -> Option<&P> {
         self.contacts.iter().find(|(id, _)| *id == member).map(|(_, addr)| addr)

@@ -27,8 +27,7 @@ pub(crate) enum Proof {
     /// Like `Fresh`, and only the claimed sender could have produced the packet.
     #[cfg(feature = "identities")]
     Own,
-    /// The packet is not trusted to come from its claimed sender, so apart from its signed content, very little of it
-    /// is used.
+    /// The packet may not be from its claimed sender, so the node uses little more than its signed content.
     ///
     /// Usually the sender has a key pair but the packet was encrypted with the cluster key, so any member could have
     /// produced it. This also applies to a sender that has yet to present a required signature or certificate.
@@ -378,7 +377,7 @@ impl<P: Peer> Seal<P> {
             .record(UnknownPeer { addr: seal_cx.peer.clone(), name, line, fresh, heard: seal_cx.now }, is_settled);
     }
 
-    /// Handles the `KEY`, `SEEN` and `PAIR` sections, which tell this node what packets a member accepts. Malformed
+    /// Handles the `KEY`, `SEEN` and `PAIR` sections, which tell this node what a member will accept. Malformed
     /// sections are ignored.
     pub(crate) fn handle(&mut self, table: &Table<P>, from: &Source<'_, P>, proof: Proof, tag: u8, body: &[u8]) {
         let row = from.row.filter(|row| *row != ME && proof != Proof::MaybeReplayed);

@@ -23,10 +23,10 @@ const UNSEALED: &str = "unsealed";
 /// unsealed                         allows plaintext, while migrating a running cluster
 /// ```
 ///
-/// A node accepts packets for every line, and sends to each member using the highest line that the member is known to
-/// have. Every key rotation therefore has the same two steps, each of which can visit the members in any order: add the
-/// new line at the top everywhere, then remove the old line everywhere. Because `unsealed` counts as a line, the same
-/// steps enable or disable encryption in a running cluster.
+/// A node accepts packets that match any line, and sends to each member using the topmost line that the member is known
+/// to have. Every key rotation therefore has the same two steps, and in each you can update the members in any order:
+/// add the new line at the top everywhere, then remove the old line everywhere. Because `unsealed` counts as a line,
+/// the same steps enable or disable encryption in a running cluster.
 ///
 /// Extra whitespace, empty lines and text after `#` are ignored. The `Debug` output shows only key ids. The keys are
 /// zeroised on drop.

@@ -222,8 +222,8 @@ impl Pairs {
 
     /// Makes the sequence numbers for new peers start above `number`.
     ///
-    /// The start is capped, because a new receiver expects the upper 32 bits to be 0. Without the cap, a member that
-    /// inflates the sequence numbers that this node sends to it could cut this node off from the others.
+    /// The start is capped, because a new receiver expects the upper 32 bits to be 0. Without the cap, one member could
+    /// cut this node off from the others by inflating this node's outgoing sequence numbers.
     fn begin_after(&mut self, number: u64) {
         self.sent = self.sent.max(number.min(1 << 30));
     }
@@ -243,8 +243,8 @@ fn row_of<P: Peer>(table: &Table<P>, name: &Name) -> Option<MemberIndex> {
     table.find(name.identity.id).filter(|row| *row != ME && table.row(*row).member == name.identity)
 }
 
-/// A sender that is not a live member at its address: a joining node, a contact, or a member that was declared down.
-/// Responses are addressed to its current generation.
+/// A sender that is not listed as a live member at its source address: a joining node, a contact, or a member that was
+/// declared down. Responses are addressed to its current generation.
 #[derive(Debug)]
 struct UnknownPeer<P> {
     addr: P,

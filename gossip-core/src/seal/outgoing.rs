@@ -186,7 +186,8 @@ impl<P: Peer> Seal<P> {
         }
     }
 
-    /// Whether the last request from this address came from a different node or generation than the member there.
+    /// Whether the last request from this address came from a node or generation other than the member listed at that
+    /// address.
     fn is_other_generation(&mut self, seal_cx: &SealContext<'_, P>, row: MemberIndex) -> bool {
         let known = seal_cx.table.row(row).member;
         let name = self.unknown_peers.find(seal_cx.peer).and_then(|peer| peer.name);

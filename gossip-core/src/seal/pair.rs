@@ -80,13 +80,13 @@ pub(super) enum Rejected {
     Stale,
 }
 
-/// The encryption state for one peer: the sequence numbers exchanged with it, and the keyring entry that it has. The
-/// struct occupies at most 72 bytes.
+/// The encryption state for one peer: the sequence numbers exchanged with it, and the keyring entry that it is known to
+/// have. The struct occupies at most 72 bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pair {
-    /// The short name of the member's generation that this state belongs to.
+    /// The peer's short name (a hash of its id and generation), which ties this state to one generation.
     pub(super) peer: u32,
-    /// The generation of this node that `received` belongs to.
+    /// The generation (epoch) of this node that the replay window applies to.
     epoch: u32,
     /// The last sequence number sent.
     sent: u64,
@@ -210,8 +210,8 @@ impl Pair {
         (self.epoch, self.received) = (epoch, ReplayWindow { datagram: number, window: [u64::MAX; 2], frame: number });
     }
 
-    /// Returns which generation (epoch) of this node the replay window belongs to, and the full sequence number that
-    /// the lower half `low` expands to in that window. The number may be stale.
+    /// Expands `low`, the lower half of a sequence number, using the replay window. Returns the window's epoch (a
+    /// generation of this node) and the full number, which may be stale.
     pub(super) fn expand(&self, low: u32) -> (u32, u64) {
         (self.epoch, self.received.expand(low))
     }

@@ -24,8 +24,8 @@ pub struct Average<'a> {
     pub period: u64,
     /// Name of the aggregate.
     pub name: &'a str,
-    /// Counts the transfers (averaging steps) between the two members. In a request, this is how many of the receiver's
-    /// transfers the sender has applied. In a response, it is how many the cumulative amount includes.
+    /// The number of transfers (averaging steps) between the two members. In a request, this is how many of the
+    /// receiver's transfers the sender has applied. In a response, it is how many the cumulative amount includes.
     pub version: u32,
     /// The highest and lowest values seen so far.
     pub extremes: Extremes,

@@ -174,7 +174,7 @@ impl Item<'_> for Rumour {
     }
 }
 
-/// The range of one publisher's messages that the sender has cached.
+/// The range of messages that the sender has cached from one publisher.
 ///
 /// Encoding: id, generation (varint), `first` (varint), `last - first` (varint).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

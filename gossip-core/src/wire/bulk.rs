@@ -59,7 +59,7 @@ impl<'a> Section<'a> {
     }
 }
 
-/// Describes a large payload, and replaces it in the broadcast message.
+/// Describes a large payload. The broadcast message carries this manifest instead of the payload.
 ///
 /// Encoding: payload length (varint, 1 to 2^32 - 1), part length (varint, 64 to 65 535), payload checksum (8 bytes,
 /// [`super::ClusterKey::body`]). A payload has at most 2^20 parts.

@@ -1,4 +1,4 @@
-//! Sections with which members compare each publisher's range of sequence numbers (its *head*). This detects lost
+//! Sections that members use to compare each publisher's range of sequence numbers (its *head*). This detects lost
 //! messages even after they have been evicted from every cache.
 
 use super::Writer;

@@ -15,8 +15,8 @@ const SOME: u8 = 1;
 /// Flag: the subscriptions apply only to the response to this packet.
 const OF_ANSWER: u8 = 2;
 
-/// A topic's 4-byte hash; see [`ClusterKey::topic`](super::ClusterKey::topic). If two topics collide, a subscriber of
-/// either is sent both.
+/// A topic's 4-byte hash; see [`ClusterKey::topic`](super::ClusterKey::topic). If two topics have the same hash, a
+/// subscriber to either one is sent the messages of both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicHash(pub u32);
 

@@ -122,8 +122,8 @@ pub struct Entry<'a> {
 /// The state of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State<'a> {
-    /// The write set a plain value (flag bits 4 and 8 are clear). Every earlier write to the key that the receiver may
-    /// know came from the same writer. Encoding: timestamp (8 bytes), value (length-prefixed).
+    /// The write set a plain value (flag bits 4 and 8 are clear). Any earlier write to this key that the receiver may
+    /// have seen is from the same writer. Encoding: timestamp (8 bytes), value (length-prefixed).
     Value {
         /// The write's hybrid logical clock timestamp: Unix milliseconds (48 bits), then a counter (16 bits).
         stamp: u64,
@@ -191,7 +191,7 @@ impl<'a> Item<'a> for Entry<'a> {
 /// The sender's state for a set of keys. Encoding: `wants_answer` (1 byte), then the entries.
 #[derive(Clone, Copy, Debug)]
 pub struct States<'a> {
-    /// Whether the receiver should respond with the listed writes that it knows to be superseded or deleted.
+    /// Whether the receiver should report which of the listed writes it knows to be superseded or deleted.
     pub wants_answer: bool,
     /// The entries.
     pub entries: List<'a, Entry<'a>>,

@@ -172,7 +172,7 @@ pub struct Welcome {
     /// Number of live members that the contact (seed node) knows, including itself and the joiner.
     pub live: u64,
     /// The joiner's generation in the contact's member table. If it is higher than the joiner's current generation, it
-    /// was left by an earlier process with the same id.
+    /// belongs to an earlier process with the same id.
     pub generation: u64,
 }
 

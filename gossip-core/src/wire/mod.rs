@@ -158,8 +158,8 @@ pub mod tag {
     /// Like `MESSAGE_DIGEST`, but also requests the receiver's digest.
     pub const MESSAGE_COMPARE: u8 = 29;
     /// The messages that the sender received in the last four seconds: a possibly empty list of
-    /// [`ShortId`](super::broadcast::ShortId). The receiver responds with `MESSAGES`, which contains its messages from
-    /// that period that are not listed.
+    /// [`ShortId`](super::broadcast::ShortId). The receiver responds with `MESSAGES`, which contains any messages from
+    /// that period that are missing from the list.
     pub const MESSAGE_RECENT: u8 = 30;
     /// Asks whether a member has certain messages, or responds to such a query: [`super::broadcast::Receipt`].
     pub const MESSAGE_RECEIPT: u8 = 31;
@@ -234,11 +234,11 @@ pub mod tag {
     pub const SEEN_AT: u8 = 68;
     /// Zero bytes that pad a ping to the maximum datagram size.
     pub const PADDING: u8 = 69;
-    /// Announces the sender's preferred key, in packets that use another one. The body is the first byte of the id of
-    /// the first key in the sender's keyring, or 0 if that entry is `unsealed` (plaintext).
+    /// Announces the sender's preferred key, in packets that use another one. The preferred key is the first entry in
+    /// the sender's keyring. The body is the first byte of its id, or 0 if the entry is `unsealed` (plaintext).
     pub const KEY: u8 = 70;
-    /// The highest packet number (8 bytes) that the sender has received in an encrypted packet from the receiver, which
-    /// then skips past that number. It accompanies `WHO_ARE_YOU`.
+    /// The highest packet number (8 bytes) that the sender has received in an encrypted packet from the receiver. The
+    /// receiver then advances its own counter past that number. It accompanies `WHO_ARE_YOU`.
     pub const SEEN: u8 = 71;
     /// The signatures of this packet's records and profiles, in reverse order. The section is read backwards: each item
     /// ends with a signature count (1 byte, 0 to 2, plus 4 if there is a certificate). The signatures and any

@@ -11,7 +11,7 @@ use crate::identity::Identity;
 pub struct Cursor {
     /// A token that the page echoes.
     pub token: u8,
-    /// The publisher with which the page starts, as an inclusive lower bound, or `None` to request the first page.
+    /// The publisher to start the page at (an inclusive lower bound), or `None` to request the first page.
     pub start: Option<Identity>,
 }
 

@@ -1,4 +1,4 @@
-//! Delivery receipts, with which a publisher asks a member whether it has received certain messages.
+//! Delivery receipts, which let a publisher ask a member whether it has received certain messages.
 //!
 //! ```text
 //! 0 | token 2 | short id 4 ...      question

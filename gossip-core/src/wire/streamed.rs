@@ -1,4 +1,5 @@
-//! Sections with which broadcast neighbours confirm large payloads (*bodies*) and transfer them over the stream lane.
+//! Sections that broadcast neighbours use to acknowledge large payloads (*bodies*) and transfer them over the stream
+//! lane.
 
 use super::broadcast::ShortId;
 use super::bulk::MAX_PARTS;

@@ -93,7 +93,7 @@ impl<'b> Writer<'b> {
         self.soft_limit = len;
     }
 
-    /// Sets the header flag which announces that the sender accepts frames over the stream lane.
+    /// Sets the header flag that tells the receiver that this node accepts frames over the stream lane.
     pub fn take_frames(&mut self) {
         self.buf[0] |= FLAG_FRAMES;
     }

@@ -28,8 +28,7 @@ pub(crate) struct Exchange {
     estimate: Sums,
     sent: BTreeMap<NodeId, Flow>,
     received: BTreeMap<NodeId, Flow>,
-    /// The relative differences between this member's estimated mean and those of the last two peers that it averaged
-    /// with.
+    /// The relative difference between this member's estimated mean and the peer's, for each of the last two exchanges.
     gaps: [f64; 2],
 }
 

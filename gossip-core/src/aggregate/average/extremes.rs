@@ -16,7 +16,7 @@ pub(crate) const MAX_HASHES: usize = 64;
 pub struct Extremes {
     /// The lowest number, or infinity if there is none.
     pub lowest: f64,
-    /// The highest numbers with the members that contribute them, the highest first.
+    /// The highest values in descending order, each with the member that contributed it.
     pub top: Vec<(f64, NodeId)>,
     /// The lowest hashes of all numbers, ascending.
     pub hashes: Vec<u32>,

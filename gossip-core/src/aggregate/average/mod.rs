@@ -35,7 +35,7 @@ use crate::wire::{Writer, tag};
 const ROUNDS: u64 = 32;
 /// Number of averaging requests sent to an unresponsive peer before choosing another.
 const MAX_ATTEMPTS: u8 = 4;
-/// Maximum number of unresponsive peers to which averaging requests are still retried.
+/// Maximum number of unresponsive peers that this node keeps sending averaging requests to.
 const MAX_UNRESPONSIVE: usize = 8;
 /// The convergence threshold. An averaging result is used only if the members' estimates differ by at most this
 /// fraction.
@@ -89,7 +89,7 @@ impl Averaged {
     }
 }
 
-/// State of the protocol that averages numbers.
+/// The state of the gossip averaging protocol.
 #[derive(Debug)]
 pub(crate) struct Averages<P> {
     intents: Intents<P, Intent>,

@@ -72,8 +72,8 @@ impl<P: Peer> Node<P> {
         self.relay.set_limit(bytes_per_second);
     }
 
-    /// Returns the route to a live member or, for this node's own id, the route by which others reach it. `None` means
-    /// a direct route to the advertised address.
+    /// Returns the route to a live member. For this node's own id, returns the route that other members use to reach
+    /// this node. `None` means a direct route to the advertised address.
     #[inline(never)]
     pub fn route(&self, id: NodeId) -> Option<Route<P>> {
         self.relay.route(&self.shared.table, self.shared.now, self.shared.table.find(id)?)
@@ -92,8 +92,8 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Returns when a path test from a member last arrived without a relay. The node remembers that time for at least
-    /// 30 seconds.
+    /// Returns when a path test from a member last arrived directly, rather than through a relay. The node remembers
+    /// that time for at least 30 seconds.
     #[doc(hidden)]
     pub fn tested_by(&self, id: NodeId) -> Option<Instant> {
         self.relay.tested(&self.shared.table, self.shared.table.find(id)?)
@@ -102,7 +102,8 @@ impl<P: Peer> Node<P> {
     /// Returns whether a stream transport should keep an inbound connection from an address that is not a member's, and
     /// use it for frames to that address.
     ///
-    /// This is the case if the last frame from the address was a join request, or came from a member behind NAT.
+    /// This is the case if the last frame from the address was part of a join or an access control exchange, or came
+    /// from a member behind NAT.
     pub fn is_guest(&self, addr: &P) -> bool {
         self.relay.is_guest(addr)
     }

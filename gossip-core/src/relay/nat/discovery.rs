@@ -40,8 +40,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Asks random live members at which address they observe this node, by sending them path probes. The members that
-    /// have stopped responding cannot report that address if they are behind NAT too.
+    /// Sends path probes to random live members to learn this node's address as they see it. The members that have
+    /// stopped responding cannot report that address if they are behind NAT too.
     pub(in crate::relay) fn request_observed_address(&mut self, cx: &mut Cx<'_, P>) {
         if self.nat.is_behind_nat || self.lossy_rounds(cx) > 0 || cx.now < self.budget.asked_for_address + CHECK_PAUSE {
             return;

@@ -50,9 +50,9 @@ pub(super) struct Nat<P> {
     former: Vec<(NodeId, P)>,
     /// The next round of relay discovery, and when it is due.
     discovery: Option<(u32, Instant)>,
-    /// The member whose inability to reach this node triggered discovery.
+    /// The member that triggered relay discovery because it could not reach this node.
     trigger: Option<MemberIndex>,
-    /// Discovery of a first relay does not start before this time.
+    /// The earliest time to start looking for a first relay.
     no_discovery_until: Instant,
     /// Whether this node has had a relay since it was last observed at its advertised address.
     is_behind_nat: bool,
@@ -161,7 +161,7 @@ impl<P: Peer> Nat<P> {
         self.relays.iter().any(|relay| relay.row == row)
     }
 
-    /// Whether one of the relays is reached at this address.
+    /// Whether this is the address of one of this node's relays.
     pub(super) fn has_address(&self, addr: &P) -> bool {
         self.relays.iter().any(|relay| relay.addr == *addr)
     }
@@ -176,8 +176,8 @@ impl<P: Peer> Nat<P> {
         self.best().next()
     }
 
-    /// Returns the reachability that a relay needs to count as good. If no relay has accepted a connection, this node
-    /// may be unable to open any, so datagrams are enough.
+    /// Returns how reachable a relay must be to count as good. If no relay has accepted a connection, this node may be
+    /// unable to open any, so datagrams are enough.
     fn good_reachability(&self) -> Reachability {
         if self.relays.iter().any(|relay| relay.has_stream) {
             Reachability::Connections

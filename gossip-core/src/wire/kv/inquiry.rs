@@ -1,4 +1,4 @@
-//! Requests and responses with which a member consults its peers before it garbage-collects key-value state.
+//! Requests and responses that a member exchanges with its peers before it garbage-collects key-value state.
 //!
 //! A write's *fate* is its status on one member, and a key's *heads* are its writes that have not been superseded.
 
@@ -11,7 +11,7 @@ use crate::identity::{Identity, NodeId};
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Inquiry<'a> {
-    /// Kind 0: requests the status (`Fate`) of each of these writes on the receiver.
+    /// Kind 0: asks the receiver for the status (`Fate`) of each of these writes.
     AskFates {
         /// The request id (4 bytes).
         number: u32,
