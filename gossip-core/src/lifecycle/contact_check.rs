@@ -104,8 +104,8 @@ impl<P: Peer> ContactCheck<P> {
         self.check_at
     }
 
-    /// When the node gets its first peer, records which contacts have responded so far. The initial sync copies their
-    /// keys.
+    /// When the node gets its first peer, records whether any contact has responded so far. No keys are copied here,
+    /// because the initial sync does that.
     pub(super) fn begin(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
         if !self.has_begun() {
             self.first_peer_at = Some(now);

@@ -27,7 +27,7 @@ pub(crate) enum Proof {
     /// Like `Fresh`, and only the claimed sender could have produced the packet.
     #[cfg(feature = "identities")]
     Own,
-    /// The packet may not be from its claimed sender, so the node uses little more than its signed content.
+    /// The packet's claimed sender is not authenticated, so the node uses little more than its signed content.
     ///
     /// Usually the sender has a key pair but the packet was encrypted with the cluster key, so any member could have
     /// produced it. This also applies to a sender that has yet to present a required signature or certificate.

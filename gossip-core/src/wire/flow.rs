@@ -12,7 +12,7 @@ pub const MAX_WANTED_BYTES: usize = 128;
 pub struct Question {
     /// A token that the report echoes.
     pub token: u64,
-    /// The publisher expects the receiver to confirm delivery of the messages after this sequence number.
+    /// The publisher expects the receiver to obtain and confirm the messages after this sequence number.
     pub confirmed: u64,
     /// The publisher still retains the messages after this sequence number, in case the receiver needs them.
     pub released: u64,
