@@ -43,7 +43,7 @@ pub(super) struct Address<P> {
     pub(super) addr: P,
     /// Whether a join has been started through this address.
     is_joined: bool,
-    /// When this address started to count as missing, or `None` if a live member has it. Copied from the address book.
+    /// Since when no live member has been using this address, or `None` if one is. Copied from the address book.
     pub(super) missing_since: Option<Instant>,
 }
 

@@ -256,8 +256,8 @@ pub mod tag {
     /// Announces that the sender is unreachable at its advertised address. The body is the short name of its best
     /// relay, or 0.
     pub const VIA: u8 = 83;
-    /// The gossip counters of the messages in this packet: [`super::broadcast::Rumour`]s. An empty list requests the
-    /// receiver's rumours.
+    /// The sender's median-counter state for each message in this packet: [`super::broadcast::Rumour`]s. An empty list
+    /// requests the messages that the receiver is currently gossiping.
     pub const RUMOURS: u8 = 96;
     /// The topics that the sender wants to receive over an overlay link, or in the response to this packet:
     /// [`Interests`](super::broadcast::Interests).

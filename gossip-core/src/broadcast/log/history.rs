@@ -30,7 +30,7 @@ struct Entry {
     supersedes: u64,
     /// Hash of the id, cached for rehashing and eviction.
     hash: u64,
-    /// Short name of the origin.
+    /// The origin's short name (a 4-byte hash).
     origin: u32,
     at: Instant,
     /// Approximate time at which the message was sent.

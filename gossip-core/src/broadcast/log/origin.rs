@@ -73,10 +73,10 @@ pub(crate) struct Origin {
     pub(crate) last_ordered: u64,
     /// The sequence range that covers all gaps reported for ordered messages.
     pub(crate) ordered_gap: (u64, u64),
-    /// Lowest sequence number received, used to estimate the first message that this node should have received. Set to
-    /// 0 once that message is known. `late_start` is the arrival time of the lowest-numbered message, if it arrived
-    /// late.
+    /// Lowest sequence number received, used to estimate where the expected range starts. Set to 0 once the start is
+    /// known.
     lowest: u64,
+    /// When the message numbered `lowest` arrived, if this node may have missed earlier ones while it was a member.
     late_start: Option<Instant>,
     /// The sequence number up to which the origin has evicted its messages, and when this node learned that.
     dropped: Option<(u64, Instant)>,

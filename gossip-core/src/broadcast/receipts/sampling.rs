@@ -12,7 +12,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Interval between queries. Including responses, they cost about 3 bytes per second.
+/// Interval between queries. Queries and responses together use about 3 bytes per second.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of responses in the estimate. Each expires after `SAMPLE_LIFETIME`.
 const MAX_SAMPLES: usize = 32;

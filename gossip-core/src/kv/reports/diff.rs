@@ -28,8 +28,8 @@ use crate::time::Instant;
 
 /// Maximum number of consecutive unanswered retries of a request for the other member's entries.
 const TRIES: u8 = 3;
-/// Maximum number of rounds in a comparison. Another round is needed if reconciliation found a differing range of keys,
-/// but not how many keys the other member has in it.
+/// Maximum number of rounds in a comparison. Another round is needed if reconciliation finds a key range that differs
+/// but cannot determine how many keys the other member has in that range.
 const ROUNDS: u8 = 6;
 
 /// The state of a comparison requested by the application.

@@ -20,7 +20,7 @@ const RETRY_DELAY_DIVISOR: u32 = 16;
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// For this long after a contact (seed node) leaves, it is retried more often than `membership.reconnect_interval`.
 ///
-/// The contact may restart without its state, in which case it forms a separate cluster until another member contacts
+/// The contact may restart without its state, in which case it forms a separate cluster until another member reaches
 /// it.
 pub(crate) const RESTART_TIME: Duration = Duration::from_secs(30);
 /// Limits the cluster-wide retry rate during `RESTART_TIME`. In a cluster of up to this size, each member retries the
