@@ -9,12 +9,15 @@ use std::time::Duration;
 
 use gossip_adapter_tokio_udp::bind;
 use gossip_core::kv::{Scope, WriteOptions};
+use gossip_handle::restore_node;
 
 use super::support::{Cluster, any_port, id, options, start};
 
 const SHARED: Scope = Scope::Shared;
 const CLUSTER_ID: u64 = 0x0123_4567_89ab_cdef;
 const DAY: Duration = Duration::from_secs(86_400);
+/// The Unix time at which the files are restored: six hours after `0.1.5.saved` was written.
+const RESTORE_TIME_MS: u64 = 1_798_944_200_957 + 6 * 3_600_000;
 
 fn folder() -> PathBuf {
     [env!("CARGO_MANIFEST_DIR"), "tests", "upgrade"].iter().collect()
@@ -34,21 +37,42 @@ async fn a_released_file_has_its_cluster_keys_deadlines_and_deletions() {
         println!("{}", file.display());
         let node = bind(any_port(), options("a", 2)).await.unwrap();
         let handle = node.handle();
-        handle.restore(&fs::read(file).unwrap()).unwrap();
+        let saved = fs::read(&file).unwrap();
+        // `Handle::restore` uses the system clock, by which the saved TTLs have already elapsed.
+        handle.with(|node, now| {
+            node.handle_wall_clock(now, RESTORE_TIME_MS);
+            restore_node(node, now, &saved).unwrap();
+        });
 
         assert_eq!(handle.inspect(|node, _| node.cluster_id()), Some(CLUSTER_ID));
         assert_eq!(handle.keys(None, b"").len(), 5);
         assert_eq!(handle.get(SHARED, b"text").unwrap().0, "grüße".as_bytes());
         assert_eq!(handle.get(SHARED, b"session").unwrap().0, b"v");
         assert_eq!(handle.get(Scope::Own(id("a")), b"port").unwrap().0, b"80");
+        // Files from 0.1.4 do not record when they were written, so no downtime is deducted.
+        let max_ttl = if file.ends_with("0.1.5.saved") { DAY * 3 / 4 } else { DAY };
         for key in ["session", "quota"] {
             let left = handle.inspect(|node, _| node.kv().expires_in(SHARED, key.as_bytes()));
-            assert!(left.is_some_and(|left| left > DAY / 2 && left <= DAY), "{key}: {left:?}");
+            assert!(left.is_some_and(|left| left > max_ttl - DAY / 24 && left <= max_ttl), "{key}: {left:?}");
         }
         for (key, expected) in [("counter", -6), ("quota", 4), ("deleted counter", 1)] {
             add(handle, key.as_bytes(), 1);
             assert_eq!(count(handle, key.as_bytes()), expected, "{key}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_released_file_keeps_its_permanent_keys_at_any_date() {
+    for file in fs::read_dir(folder()).unwrap().map(|file| file.unwrap().path()) {
+        println!("{}", file.display());
+        let node = bind(any_port(), options("a", 2)).await.unwrap();
+        let handle = node.handle();
+        handle.restore(&fs::read(file).unwrap()).unwrap();
+
+        assert_eq!(handle.inspect(|node, _| node.cluster_id()), Some(CLUSTER_ID));
+        assert_eq!(handle.get(SHARED, b"text").unwrap().0, "grüße".as_bytes());
+        assert_eq!(count(handle, b"counter"), -7);
     }
 }
 
