@@ -165,7 +165,8 @@ mod tests {
     #[test]
     fn each_kind_of_message_has_a_generator() {
         let page = include_str!("../../../docs/wire-format.md");
-        let table = page.split("### Queries and reachability").nth(1).unwrap().split("\n\n").nth(1).unwrap();
+        let section = page.split("### Queries and reachability").nth(1).unwrap();
+        let table = section.split("\n\n").find(|block| block.starts_with('|')).unwrap();
         let kinds: Vec<_> = table.lines().skip(2).map(|row| row.split('|').nth(1).unwrap().trim()).collect();
         let mut generated = MESSAGES.map(|(name, ..)| name).to_vec();
         generated.dedup();

@@ -310,7 +310,8 @@ mod tests {
     #[test]
     fn each_kind_of_message_has_a_generator() {
         let page = include_str!("../../../../docs/wire-format.md");
-        let table = page.split("### The committee").nth(1).unwrap().split("\n\n").nth(2).unwrap();
+        let section = page.split("### The committee").nth(1).unwrap();
+        let table = section.split("\n\n").find(|block| block.starts_with('|')).unwrap();
         let kinds = table.lines().filter_map(|row| row.split('|').nth(1)?.trim().parse::<usize>().ok());
         assert!(kinds.eq(0..GENERATORS.len()));
     }
