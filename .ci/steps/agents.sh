@@ -111,7 +111,7 @@ busy_mac() {
 }
 
 crashes_kills() {
-    GOSSIP_SEED=$seed GOSSIP_KILLS=$(size 30 200) tests --test cli durability::no_kill -- --nocapture
+    GOSSIP_SEED=$seed GOSSIP_KILLS=$(size 30 200) tests --test cli durability::acknowledged_writes_survive -- --nocapture
 }
 
 crashes_workers() {

@@ -87,7 +87,7 @@ layers_committees() {
 }
 
 layers_liars() {
-    COMMITTEE_SEEDS=$(seeds 5 200) tests --test committee-unit liars::
+    COMMITTEE_SEEDS=$(seeds 5 200) tests --test committee-unit voter::byzantine::
 }
 
 layers_trust() {
