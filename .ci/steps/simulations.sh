@@ -72,9 +72,9 @@ random_members() {
     build_binary
     "$gossip" sim random --no-shrink --members --seeds "$(seeds 60 2000)"
     # Thirty simulated days take ten minutes with their build.
-    ! $long || cargo test --locked --release -p gossip-sim --lib month:: -- --ignored --nocapture
-    ! $long || cargo test --locked --release -p gossip-sim --test sim a_job_a_minute -- --ignored --nocapture
-    ! $long || cargo test --locked --release -p gossip-sim --test sim -- {access,autoscaler}::figures_for_ --ignored --nocapture
+    ! $long || .ci/cargo-test --locked --release -p gossip-sim --lib month:: -- --ignored --nocapture
+    ! $long || .ci/cargo-test --locked --release -p gossip-sim --test sim a_job_a_minute -- --ignored --nocapture
+    ! $long || .ci/cargo-test --locked --release -p gossip-sim --test sim -- {access,autoscaler}::figures_for_ --ignored --nocapture
 }
 
 random_tasks() {
