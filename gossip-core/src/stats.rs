@@ -283,8 +283,8 @@ pub struct Queues {
     pub updates: Fill,
     /// Queued membership datagrams.
     ///
-    /// At the limit, the newest of those with the lowest priority is dropped, so a new datagram evicts a less urgent
-    /// one if there is any. Drops are counted in [`Stats::dropped_intents`].
+    /// At the limit, a new datagram evicts the newest of the lowest-priority datagrams, or is itself dropped if none
+    /// has a lower priority than it. Drops are counted in [`Stats::dropped_intents`].
     pub intents: Fill,
     /// Tombstones of members that are down or have left. At the limit, those superseded by newer records are removed.
     pub graves: Fill,
@@ -301,8 +301,8 @@ pub struct BroadcastQueues {
     pub outbox: Fill,
     /// Queued broadcast datagrams.
     ///
-    /// At the limit, the newest of those with the lowest priority is dropped, so a new datagram evicts a less urgent
-    /// one if there is any. Drops are counted in [`Stats::dropped_intents`].
+    /// At the limit, a new datagram evicts the newest of the lowest-priority datagrams, or is itself dropped if none
+    /// has a lower priority than it. Drops are counted in [`Stats::dropped_intents`].
     pub intents: Fill,
     /// Messages that await acknowledgements. At the limit the node stops waiting for the oldest.
     pub flights: Fill,

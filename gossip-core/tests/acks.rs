@@ -1,4 +1,4 @@
-//! Acknowledgements of writes: live members acknowledge soon, even on a lossy network, and missing ones are named.
+//! Write acknowledgements: live members respond promptly despite packet loss, and missing members are reported.
 
 #![cfg(feature = "reports")]
 

@@ -1,4 +1,4 @@
-//! Aggregates: every member computes the same from the contributions of the live members.
+//! Aggregates: all members compute the same result from the live members' contributions.
 
 #![cfg(feature = "kv")]
 

@@ -1,4 +1,4 @@
-//! Aggregates of clusters with more members than have exact ones: members average their present numbers.
+//! Gossip averaging of aggregates in clusters larger than `kv.exact_aggregates`.
 
 #![cfg(feature = "kv")]
 

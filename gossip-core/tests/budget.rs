@@ -1,4 +1,4 @@
-//! `max_bytes_per_second`: if not everything can be sent, failure detection goes first.
+//! Rate limiting with `max_bytes_per_second`: failure detection takes priority over other traffic.
 
 use std::time::Duration;
 

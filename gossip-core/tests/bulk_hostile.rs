@@ -1,5 +1,5 @@
-//! Members and strangers that abuse the exchange of parts: nothing wrong is delivered, the node's memory and traffic
-//! stay bounded, and its counters grow.
+//! Abuse of large payload transfers by members and non-members. No corrupt data is delivered, memory use and traffic
+//! stay bounded, and the abuse shows in the node's counters.
 
 #![cfg(feature = "broadcast")]
 

@@ -1,4 +1,4 @@
-//! A large payload enters a zone once, and arrives whatever happens to the member that fetches it.
+//! A large payload is transferred into each zone only once, and arrives even if the zone's gateway is slow or fails.
 
 #![cfg(feature = "broadcast")]
 

@@ -1,4 +1,4 @@
-//! An accepted message arrives, or its receiver is told of a gap.
+//! Message bursts: every accepted message is either delivered or reported to the receiver as a gap.
 
 #![cfg(feature = "broadcast")]
 

@@ -1,4 +1,4 @@
-//! Contacts are asked for as long as they are wanted, and no longer.
+//! Contacts (seed nodes) are retried only for as long as they are needed.
 
 use gossip_core::lifecycle::Contacts;
 use gossip_core::{Config, Event, Status};

@@ -1,4 +1,4 @@
-//! A sender learns how far its message got, and at once if nobody has it.
+//! Broadcast coverage: a sender learns how far its message has spread, and is notified promptly if no member has it.
 
 #![cfg(feature = "broadcast")]
 

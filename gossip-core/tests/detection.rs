@@ -1,4 +1,4 @@
-//! Failure detection: which members are held down, by whom, and which are not.
+//! Failure detection: when a member is declared down, and by whom.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Each kind of event has its own room, and an application that polls in each turn gets whole bursts.
+//! Each kind of event has its own queue quota, and an application that polls promptly receives bursts without loss.
 #![cfg(all(feature = "broadcast", feature = "direct", feature = "kv"))]
 
 use gossip_core::kv::Scope;

@@ -1,4 +1,4 @@
-//! The reasons that the feature `tracing` logs.
+//! Diagnostic logging with the `tracing` feature.
 #![cfg(feature = "tracing")]
 
 use std::io;

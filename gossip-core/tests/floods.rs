@@ -1,4 +1,4 @@
-//! A flood of small messages slows down to the pace of the slowest member or reader, unless that one is stuck.
+//! Publishers of many small messages are subject to backpressure from the slowest member or reader, unless it stalls.
 
 #![cfg(feature = "broadcast")]
 

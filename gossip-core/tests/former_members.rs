@@ -1,4 +1,4 @@
-//! Members that a node knew before its restart, and does not meet again.
+//! Members that a node knew before its restart and has not seen since.
 
 #![cfg(feature = "kv")]
 

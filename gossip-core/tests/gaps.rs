@@ -1,4 +1,4 @@
-//! A member is told of lost messages even if no neighbouring number shows the loss.
+//! Lost messages are reported even if they leave no hole in the received sequence numbers.
 
 #![cfg(all(feature = "broadcast", feature = "kv"))]
 

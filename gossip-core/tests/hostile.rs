@@ -1,5 +1,5 @@
-//! A live node and packets that no honest member would send: the node never panics, never exceeds its limits, counts
-//! them, and cannot be made to flood anybody.
+//! Malformed and malicious packets. The node counts them, never panics, stays within its limits, and cannot be used for
+//! traffic amplification.
 
 #![cfg(all(feature = "broadcast", feature = "direct", feature = "kv"))]
 

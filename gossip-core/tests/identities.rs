@@ -1,4 +1,4 @@
-//! A cluster whose members have key pairs, and a member that lies.
+//! Per-member authentication with key pairs, tested against a malicious member.
 
 #![cfg(all(feature = "broadcast", feature = "identities"))]
 

@@ -1,4 +1,4 @@
-//! Stores in which release 0.1.4 refused all further writes take writes again.
+//! Stores in which version 0.1.4 rejected all further writes become writable again.
 //!
 //! Each file in `jammed/` is a snapshot of node 1 in its first generation, with the limits of its test. That node set the
 //! key `kept`, and then repeated the steps that the test names until one was refused. Only 0.1.4 can write these files.

@@ -1,4 +1,4 @@
-//! A node recovers from a snapshot and a journal of changes, wherever a kill ends either.
+//! A node recovers from its snapshot and journal, even if it was killed at any point while writing either.
 
 #![cfg(feature = "kv")]
 

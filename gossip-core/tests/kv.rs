@@ -1,4 +1,4 @@
-//! Writes reach all members, deletions last, and snapshots restore the map.
+//! The key-value store: writes reach all members, deleted keys stay deleted, and snapshots restore the state.
 
 #![cfg(feature = "kv")]
 

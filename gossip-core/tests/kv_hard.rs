@@ -1,4 +1,4 @@
-//! Cases in which other maps revive deleted keys, lose writes, or never converge.
+//! Edge cases in which other replicated stores resurrect deleted keys, lose writes, or fail to converge.
 
 #![cfg(feature = "kv")]
 

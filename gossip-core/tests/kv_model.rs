@@ -1,5 +1,5 @@
-//! Three members that write, split and meet again, checked against a small model: in the end each key holds the values
-//! that were written and not replaced or deleted by a member that had seen them.
+//! A model-based test in which three members write while partitions form and heal. In the end, each key must hold
+//! exactly the values that no member overwrote or deleted after seeing them.
 
 #![cfg(feature = "values")]
 

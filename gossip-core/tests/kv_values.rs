@@ -1,4 +1,4 @@
-//! Values that several members change at the same time.
+//! Concurrent updates to the same value by several members.
 
 #![cfg(feature = "values")]
 

@@ -1,4 +1,4 @@
-//! Failure detection in trouble that does not end: mass failures, cuts, and slow loops.
+//! Failure detection under persistent faults: mass failures, partitions and slow event loops.
 
 use std::time::Duration;
 

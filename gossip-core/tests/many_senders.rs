@@ -1,4 +1,4 @@
-//! The repair of messages is complete however many members publish. `GOSSIP_LONG=1` runs it with 1 000 of them.
+//! Anti-entropy recovers all missed messages, regardless of the number of publishers. `GOSSIP_LONG=1` uses 1 000.
 
 #![cfg(feature = "broadcast")]
 

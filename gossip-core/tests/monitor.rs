@@ -1,4 +1,4 @@
-//! The monitor: members see who lacks writes, soon after it began and soon after it ended.
+//! Replication lag monitoring: members promptly detect when another member falls behind or catches up.
 
 #![cfg(feature = "kv")]
 

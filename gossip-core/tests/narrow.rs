@@ -1,4 +1,5 @@
-//! A path that drops long datagrams is reported as narrow. A path that drops any datagrams is not.
+//! Path MTU discovery: a path is reported as narrow if it drops large datagrams, but not if loss is independent of
+//! size.
 
 #![cfg(feature = "direct")]
 

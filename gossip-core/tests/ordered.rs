@@ -1,4 +1,4 @@
-//! Ordered messages are delivered after those before them, and messages that stay missing are reported.
+//! Ordered messages are delivered after their predecessors, and messages that never arrive are reported.
 
 #![cfg(feature = "broadcast")]
 

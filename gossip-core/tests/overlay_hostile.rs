@@ -1,5 +1,5 @@
-//! Neighbours, members and strangers that abuse broadcast's overlay: the node's memory and traffic stay bounded, its
-//! counters grow, and messages still arrive.
+//! Abuse of the broadcast overlay by neighbours, other members and non-members. Memory use and traffic stay bounded,
+//! the abuse shows in the node's counters, and messages still arrive.
 
 #![cfg(feature = "broadcast")]
 

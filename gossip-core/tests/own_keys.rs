@@ -1,4 +1,4 @@
-//! Own keys of members with key pairs, and a member that writes them in the names of others.
+//! Signed member-owned keys, tested against a member that forges writes to other members' keys.
 
 #![cfg(all(feature = "broadcast", feature = "identities", feature = "kv", feature = "values"))]
 

@@ -1,4 +1,4 @@
-//! Reports of a split network.
+//! Detection and reporting of network partitions.
 
 use gossip_core::{Config, Event};
 

@@ -1,4 +1,4 @@
-//! A node is ready once it has all that it can get of its cluster, and no earlier.
+//! A node becomes ready only after it has synchronised as much of the cluster's state as it can.
 #![cfg(feature = "kv")]
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A repair that cannot succeed gets quiet, and resumes when there is room or news.
+//! Anti-entropy backs off when it cannot succeed, and resumes when space is freed or new writes arrive.
 
 #![cfg(all(feature = "broadcast", feature = "kv"))]
 

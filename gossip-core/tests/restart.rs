@@ -1,4 +1,4 @@
-//! Members that restart from snapshots find the others again, and no other cluster.
+//! Members that restart from snapshots rejoin their own cluster, and do not merge with an unrelated one.
 
 use core::time::Duration;
 

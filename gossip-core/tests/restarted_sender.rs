@@ -1,4 +1,4 @@
-//! A member gets the messages that it has missed, although their sender has restarted and sent others since.
+//! A member recovers missed messages even if their sender has since restarted and published more.
 
 #![cfg(feature = "broadcast")]
 

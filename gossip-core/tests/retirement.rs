@@ -1,4 +1,4 @@
-//! Writers that are gone are retired, and nothing is lost, counted twice or brought back.
+//! Retiring departed writers does not lose, double-count or resurrect any data.
 
 #![cfg(all(feature = "broadcast", feature = "values"))]
 

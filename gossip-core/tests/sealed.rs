@@ -1,4 +1,4 @@
-//! A cluster with a keyring, and those who have none, another one, or a recording of its packets.
+//! Packet encryption, tested against nodes with no keyring or a different one, and against replay attacks.
 
 #![cfg(all(feature = "broadcast", feature = "kv", feature = "sealed"))]
 

@@ -1,4 +1,4 @@
-//! Large packets use the stream lane if both ends have one, and their content arrives without it, too.
+//! Large packets use the stream lane if both ends have one. Otherwise their content is sent in datagrams.
 
 #![cfg(feature = "kv")]
 

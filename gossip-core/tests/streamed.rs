@@ -1,4 +1,4 @@
-//! Payloads travel in frames between near neighbours, and leave the sender's store when all members have them.
+//! Large payloads are streamed between nearby neighbours, and the sender can evict them once all members have them.
 
 #![cfg(feature = "broadcast")]
 

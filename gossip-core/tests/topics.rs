@@ -1,4 +1,4 @@
-//! Messages go to members that want their topic. The others only receive their names.
+//! Topic filtering: subscribers receive a message's content, and other members receive only its id.
 
 #![cfg(feature = "broadcast")]
 

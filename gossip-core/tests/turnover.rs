@@ -1,4 +1,4 @@
-//! The tables of a node while members come and go.
+//! A node's tables under membership churn.
 
 use core::time::Duration;
 

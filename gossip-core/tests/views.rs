@@ -1,4 +1,4 @@
-//! Views of members and keys, and the metadata that they wait for.
+//! Watch views of members and keys, including how they wait for a member's metadata.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A node is never woken twice for the same moment, or a driver would spin.
+//! A node never requests two wake-ups for the same instant, which would make its driver busy-loop.
 
 use gossip_core::{Config, Identity, Instant, Node};
 

@@ -1,4 +1,4 @@
-//! Messages that expire, are replaced by newer ones with the same key, or are taken back.
+//! Messages that expire, are replaced by newer ones with the same key, or are cancelled.
 
 #![cfg(feature = "broadcast")]
 

@@ -1,4 +1,4 @@
-//! Zones: most gossip stays within a zone, and still everything reaches everybody.
+//! Zones: most gossip stays within a zone, but every update still reaches all members.
 
 #![cfg(feature = "broadcast")]
 

@@ -1,4 +1,4 @@
-//! Clocks that begin anywhere.
+//! Clocks that start at an arbitrary value.
 
 use std::time::Duration;
 

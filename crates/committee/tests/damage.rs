@@ -1,4 +1,4 @@
-//! Logs that are torn or damaged.
+//! Torn writes and corruption in the log.
 
 use gossip_committee::registry::{Command, Condition, Registry};
 use gossip_committee::{Committee, Faults, Refused};

@@ -1,4 +1,4 @@
-//! The integration tests of this crate. They share one program, which builds faster than one for each file.
+//! The integration tests of this crate. They share one binary, which builds faster than one per file.
 
 mod client;
 mod clock;

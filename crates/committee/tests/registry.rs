@@ -1,4 +1,4 @@
-//! The registry against its rules, for any commands.
+//! Property tests of the registry's invariants under arbitrary commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 

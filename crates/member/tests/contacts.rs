@@ -1,6 +1,6 @@
-//! Contacts are resolved, asked and reported.
+//! Resolving and retrying contacts (seed nodes), and reporting their failures.
 //!
-//! The members are plain nodes with [`Contacts`]. A whole member shows neither the faults nor the timer of its contacts.
+//! The members are plain nodes with [`Contacts`], because a full member does not expose its contacts' errors or timer.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

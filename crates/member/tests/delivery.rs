@@ -1,4 +1,4 @@
-//! The results that senders and receivers of messages get from members with disks.
+//! Message delivery results for senders and receivers, on members with persistent storage.
 
 use std::time::Duration;
 

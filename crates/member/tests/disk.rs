@@ -1,4 +1,4 @@
-//! The member's side of the contract with the disk.
+//! How a member schedules disk writes and handles their results.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The choice of members for a committee that grows by itself.
+//! Voter selection for a committee that grows automatically.
 
 use std::time::Duration;
 

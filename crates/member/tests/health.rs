@@ -1,4 +1,4 @@
-//! Problems appear when a part fails, and go when it works again.
+//! Health problems are reported when a component fails, and cleared when it recovers.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The inbox, and its contract with the disk.
+//! The inbox and its persistence.
 
 use std::time::Duration;
 

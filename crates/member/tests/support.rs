@@ -1,4 +1,4 @@
-//! One member whose writes a test answers by hand. The simulator runs whole clusters of members.
+//! A single-member fixture whose disk writes the test completes manually. Use the simulator for whole clusters.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Runs in a process that outlives its member.
+//! Adoption of running tasks whose worker process survives a restart of its member.
 
 use gossip_sim::world::Application;
 use gossip_tasks::{Outcome, PoolState, PoolWorker, Task, Ticket};

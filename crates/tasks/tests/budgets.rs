@@ -1,4 +1,4 @@
-//! Submissions that are refused.
+//! Limits and checks that reject task submissions.
 
 use gossip_core::{Config, Identity, Instant, Node, NodeId};
 use gossip_tasks::{Extras, SubmitError, Task, Tasks, TasksConfig};

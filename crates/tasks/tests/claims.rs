@@ -1,4 +1,4 @@
-//! A task without retries records its start first. So it starts at most once, and a waiting one is never lost.
+//! A task without retries records its start before it runs, so it starts at most once and is never lost while waiting.
 
 use gossip_sim::world::Application;
 use gossip_tasks::Outcome;

@@ -1,4 +1,4 @@
-//! Whole members that submit tasks and run them, and the history of each task.
+//! A test cluster of full members that submit and run tasks. It records the history of each task.
 
 #![allow(dead_code, unreachable_pub, reason = "each test file uses a part of it")]
 

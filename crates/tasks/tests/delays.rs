@@ -1,4 +1,4 @@
-//! A task starts no sooner than its submitter or its last worker has said, whoever owns it by then.
+//! A task never starts before the delay set by its submitter or last worker has elapsed, even if its owner changes.
 
 use std::time::Duration;
 

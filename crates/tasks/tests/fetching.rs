@@ -1,4 +1,4 @@
-//! Members that look up tasks which they do not keep.
+//! Looking up a task from a member that has no replica of it.
 
 use crate::cluster::{Cluster, S};
 use gossip_sim::world::Application;

@@ -1,4 +1,4 @@
-//! A member says when tasks lack copies, or a worker cannot be reached.
+//! Health reports for under-replicated tasks and unreachable workers.
 
 use crate::cluster::{Cluster, S, skill};
 use gossip_sim::world::Application;

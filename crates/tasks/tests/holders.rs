@@ -1,4 +1,4 @@
-//! A task waits only for members that have had it.
+//! A task waits only for members that have held a replica of it.
 
 use gossip_sim::world::Application;
 use gossip_tasks::{Outcome, Task};

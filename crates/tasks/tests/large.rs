@@ -1,4 +1,4 @@
-//! Inputs and results that go in pieces.
+//! Large inputs and results, which are transferred in chunks.
 
 use std::collections::BTreeMap;
 

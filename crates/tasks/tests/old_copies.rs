@@ -1,4 +1,4 @@
-//! A copy from disk may be outdated, and its age rests on one member's date.
+//! Task replicas restored from disk, which may be stale and whose age depends on a single member's wall clock.
 
 use gossip_core::kv::{Scope, WriteOptions};
 use gossip_sim::world::Application;

@@ -1,4 +1,4 @@
-//! The order in which a process gets its tasks.
+//! The order in which tasks are assigned to a worker process.
 
 use gossip_sim::world::Application;
 use gossip_tasks::{Outcome, PoolState, PoolWorker, Task};

@@ -1,4 +1,4 @@
-//! Tasks that start once, with a real committee.
+//! At-most-once tasks, with start permits from a real committee.
 
 use std::num::NonZeroU32;
 

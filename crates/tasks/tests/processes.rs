@@ -1,4 +1,4 @@
-//! Several workers and skills at one member.
+//! Multiple workers and skills on one member.
 
 use gossip_core::{Instant, Layer};
 use gossip_sim::world::Application;

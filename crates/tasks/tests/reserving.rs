@@ -1,4 +1,4 @@
-//! Seats for a single task, which counts as started only once it is accepted.
+//! Reserving a single task, which counts as started only once the worker accepts it.
 
 use gossip_sim::world::Application;
 use gossip_tasks::{Outcome, Task};

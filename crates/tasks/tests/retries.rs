@@ -1,4 +1,4 @@
-//! A task that fails starts again after a pause, which doubles each time.
+//! Failed tasks are retried with exponential backoff.
 
 use crate::cluster::{Cluster, S, skill};
 use gossip_sim::world::Application;

@@ -1,4 +1,4 @@
-//! A member that is cut off sees the others as down, and takes their tasks over. That must not harm those tasks.
+//! A partitioned member sees the others as down and takes over their tasks. The takeover must not harm those tasks.
 
 use gossip_sim::world::Application;
 use gossip_tasks::{Outcome, Task};

@@ -63,9 +63,9 @@ impl<P: Peer> Access<P> {
 
     /// Handles a `Same` response, which means that the responder does not object to this node's cluster key.
     ///
-    /// After being refused, this node may have obtained another access list with a lower number than the list that
-    /// refused it. If the member that refused this node now answers `Same` for the new key, the two lists were signed
-    /// concurrently and neither supersedes the other, so the node may use its key again.
+    /// A rejected node may later obtain a list with a lower number than the one that rejected it. If the member that
+    /// rejected it answers `Same` for that list's key, neither list supersedes the other: they were signed
+    /// concurrently. The rejection is then cleared.
     pub(super) fn handle_same(&mut self, from: &P) {
         let key = self.key_hash();
         if self.rejection.take_if(|it| it.sender.0 == *from && it.refused_key != key).is_some() {
@@ -76,8 +76,9 @@ impl<P: Peer> Access<P> {
     /// Clears the recorded refusal after this node has obtained `list`, unless `list` is older than the access list
     /// under which the node was refused.
     ///
-    /// A rival (concurrently signed) list does not change the node's key. It therefore clears the refusal only if it is
-    /// the refusing list or one of its successors, which shows that the refusing list is a rival too.
+    /// Receiving a rival (concurrently signed) list does not change this node's key. Such a list clears the refusal
+    /// only if it equals or succeeds the list that caused the refusal, because that proves that the refusal came from a
+    /// concurrent change.
     pub(super) fn review_refusal(&mut self, list: &List, is_rival: bool) {
         let lifted = self
             .rejection

@@ -196,9 +196,8 @@ impl InitialSync {
 }
 
 impl Listing {
-    /// Whether members or metadata are missing and still arriving. Once the `expected` number of members has arrived (0
-    /// means unknown), more members do not count as progress, because a node could otherwise wait for as long as the
-    /// cluster keeps growing.
+    /// Whether members or metadata are missing and still arriving. Members beyond the `expected` count (0 if unknown)
+    /// do not count as progress, or the node would keep waiting for as long as the cluster grows.
     fn is_pending<P: Peer>(&mut self, node: &Node<P>, expected: usize, now: Instant) -> bool {
         let rows = node.members().since_start().len();
         let complete = rows.saturating_sub(node.membership().missing_profiles());

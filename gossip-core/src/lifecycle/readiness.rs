@@ -73,8 +73,8 @@ impl<P: Peer> Readiness<P> {
 #[doc(hidden)]
 impl<P: Peer> Readiness<P> {
     /// Starts tracking readiness for a member that may bootstrap a committee. Such a member keeps waiting for its
-    /// contacts even if other new nodes find it. If `is_fixed` is false, its address is not fixed and no other member
-    /// can look for it, so it does not wait to be found.
+    /// contacts even if other new nodes find it. Pass false for `is_fixed` if the member has no fixed address: others
+    /// then cannot discover it, so it does not wait for them to.
     pub fn for_member(node: &Node<P>, is_fixed: bool, now: Instant) -> Self {
         Self {
             initial_sync: InitialSync::new(node, is_fixed, now),

@@ -252,7 +252,7 @@ impl<P: Peer> Membership<P> {
             || self.is_contact(source.addr)
     }
 
-    /// Whether a packet is authenticated well enough to process all its sections, although its sender is not known.
+    /// Whether a packet from an unknown sender is authenticated well enough to process all its sections.
     #[cfg(feature = "sealed")]
     pub(crate) fn trusts_unknown_sender(&self, source: &Source<'_, P>, proof: Proof) -> bool {
         match proof {

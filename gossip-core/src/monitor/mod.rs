@@ -73,9 +73,9 @@ struct Silent {
     seen: u64,
     /// When this node first noticed a write that the member may be missing.
     lagging_since: Option<Instant>,
-    /// The write count above which this node reports the member as lagging, or `None` once it has done so. Earlier
-    /// writes that the member may be missing are not reported to others, because this node may itself be isolated and
-    /// would then spread false reports when the partition heals.
+    /// This node reports the member as lagging once the write count exceeds this value. `None` after it has done so.
+    /// Earlier writes do not trigger a report, because this node may be the isolated one, and would spread false
+    /// reports when the partition heals.
     report_above: Option<u64>,
 }
 

@@ -192,9 +192,8 @@ impl<P: Peer> Node<P> {
                 self.ask_if_silent(&target, detour_addr.as_ref().unwrap_or(&target.addr), lane);
             }
 
-            // If the estimated queue on this node's network link is long, check the estimate with a ping. After a
-            // failure detection packet, check only if the queue appears full, because an overestimate would then block
-            // all other packets.
+            // If the uplink's estimated queue is long, verify the estimate with a ping. After a failure detection
+            // packet, do so only if the queue appears full, because an overestimate would then block all other packets.
             let needs_estimate = !is_failure_detection || self.is_uplink_full();
             if needs_estimate && lane == Lane::Datagram && self.shared.uplink.backlog.needs_measuring(self.shared.now) {
                 self.membership.probe_uplink(&mut self.shared.cx(now), &target);

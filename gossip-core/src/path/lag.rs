@@ -32,8 +32,8 @@ pub(crate) struct Lag {
     /// Number of slow responses in the current streak, whose minimum RTT is `shortest`.
     late: u8,
     shortest: Duration,
-    /// The estimated lag, or zero if there is none. Each streak of `LATE_ANSWERS` slow responses has a minimum RTT, and
-    /// this is the highest of those minimums.
+    /// The estimated lag, or zero if there is none: the highest minimum RTT of any streak of `LATE_ANSWERS` slow
+    /// responses.
     delay: Duration,
     /// Number of consecutive fast responses. `longest` is their maximum RTT, and `early_sent` is when the last one's
     /// ping was sent.

@@ -70,7 +70,7 @@ impl<P: Peer> PacketSizes<P> {
         self.narrow.insert(peer.clone(), now).is_none()
     }
 
-    /// Whether datagrams to this peer have to be [`SHORT`].
+    /// Whether datagrams to this peer are limited to [`SHORT`] bytes.
     pub(crate) fn is_narrow(&mut self, now: Instant, peer: &P) -> bool {
         if self.narrow.is_empty() {
             return false;
@@ -88,7 +88,7 @@ impl<P: Peer> Prober<P> {
         Self { probe: None }
     }
 
-    /// Begins a probe, unless one is under way.
+    /// Starts a probe, unless one is in progress.
     pub(crate) fn begin(&mut self, now: Instant, to: P, number: impl FnOnce() -> u32) {
         if self.probe.is_none() {
             self.probe = Some(Probe { to, number: number(), sent: 0, passed: 0, last_passed: 0, due: now });

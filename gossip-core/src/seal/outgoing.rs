@@ -144,9 +144,9 @@ impl<P: Peer> Seal<P> {
                 agrees: has_key && !is_pairwise,
             };
         }
-        // A probe must reach whichever node is at the address now, so it should not be bound to one receiver. But only
-        // a packet that is bound to its receiver proves that it is not a replay. Probes therefore alternate: every
-        // second one is bound to the node last seen at the address.
+        // A liveness probe must reach whichever node now has the address, but only a packet that is bound to its
+        // receiver can prove that it is not a replay. As a compromise, the first probe after each fresh packet from the
+        // address is bound to that packet's sender, and later probes are unbound.
         let known = self.unknown_peers.find(seal_cx.peer).and_then(|peer| {
             let is_meant = match class {
                 SealClass::ResponseOrVerifiable

@@ -1,4 +1,4 @@
-//! A deleted counter frees its room, and its count never returns.
+//! Deleting a counter frees its space, and the deleted count is never resurrected.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Doubts last as long as they must, and no longer.
+//! A write stays *in doubt* (seen, but not known to be superseded) only for as long as necessary.
 
 use super::*;
 

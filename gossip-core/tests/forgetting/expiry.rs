@@ -1,4 +1,4 @@
-//! One member's clock deletes nothing at the others.
+//! A key that expires on one member's clock is not deleted on other members.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Deletion and expiry beside retired writers.
+//! Deletion and expiry of keys that hold the totals of retired writers.
 
 use gossip_core::Lane;
 use gossip_core::wire::kv::{Entry, State};

@@ -1,4 +1,4 @@
-//! Only a write deletes, and a deletion frees its room.
+//! Garbage collection in the key-value store: only a write can delete a key cluster-wide, and deletions free space.
 
 #![cfg(all(feature = "broadcast", feature = "reports", feature = "values"))]
 

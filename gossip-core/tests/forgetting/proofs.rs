@@ -1,4 +1,4 @@
-//! A member discards its record of a write only when it has proof that the write is gone, and does so once it has.
+//! A member discards its record of a write if and only if it has proof that the write is obsolete.
 
 use super::*;
 use crate::cluster::id;

@@ -1,4 +1,4 @@
-//! The cost of a repair follows the difference.
+//! The cost of anti-entropy is proportional to the difference between the replicas.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Expired keys wait for absent members, within a memory limit.
+//! Expired keys are retained for absent members, up to a memory limit.
 
 use super::*;
 

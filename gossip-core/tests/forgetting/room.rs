@@ -1,4 +1,4 @@
-//! Remains count in no limit.
+//! Tombstones and expired entries do not count against the store's limits.
 
 use gossip_core::kv::{KvError, Quorum};
 use gossip_core::reserved::key::{COMMITTEE, WORK};

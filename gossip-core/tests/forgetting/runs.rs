@@ -1,4 +1,4 @@
-//! Own keys and the runs of their owner, which is node 2.
+//! Member-owned and ephemeral keys when their owner, node 2, stops or restarts.
 
 use gossip_core::kv::KvError;
 

@@ -1,4 +1,4 @@
-//! Keys that expire on disk are dropped in bulk, and each of their writes can still come back.
+//! Keys that expire while the node is stopped are dropped in bulk, but their writes are accepted if they arrive again.
 
 use super::*;
 

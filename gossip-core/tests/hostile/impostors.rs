@@ -1,6 +1,6 @@
-//! Sections that are accepted from any address, but that count for more if they come from a member's own.
+//! Sections that are accepted from any address, but are trusted more if they come from the member's own address.
 //!
-//! Most tests send the same packet in the name of node 2 twice: from an unknown address, and from that of node 2.
+//! Most tests send the same packet twice with node 2's identity: from an unknown address, and from node 2's address.
 
 use std::time::Duration;
 

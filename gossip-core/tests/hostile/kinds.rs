@@ -1,4 +1,4 @@
-//! One packet of each kind, from a stranger at address 99 that names a victim at address 77.
+//! One sample packet of each kind. The sender is a non-member at address 99, and refers to a victim at address 77.
 
 use gossip_core::wire::broadcast::{Announcement, Class, Message, Pushed, Receipt as Asked, ShortId, Wanted};
 use gossip_core::wire::direct::{Answer, Message as Direct};

@@ -1,5 +1,5 @@
-//! A member sends thousands of packets of each kind, each with something new, while the node has no time to answer.
-//! Once its tables are full, the node's memory stays as it is, and counters tell what it dropped.
+//! A member floods the node with thousands of distinct packets of each kind, leaving it no time to respond. Once the
+//! node's tables are full, its memory use stops growing and its counters record the drops.
 
 use gossip_core::kv::Scope;
 use gossip_core::wire::broadcast::{Announcement, Class, Message, Pushed, Receipt as Asked, ShortId};

@@ -1,4 +1,4 @@
-//! Who may page through the message history, and which pages advance this node's own walk through a member's history.
+//! Pagination of the message history: who may request pages, and which responses advance this node's cursor.
 
 use gossip_core::wire::{ClusterKey, Packet, Section, tag};
 use gossip_core::{Config, Identity, Lane, NodeId};

@@ -1,4 +1,4 @@
-//! `ExtraConfig::memory`: one number bounds the memory of a node.
+//! The memory budget, `ExtraConfig::memory`, bounds a node's total memory use.
 #![cfg(all(feature = "broadcast", feature = "direct", feature = "values"))]
 
 mod net;

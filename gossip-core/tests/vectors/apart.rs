@@ -1,5 +1,5 @@
-//! Describes sections that are read apart from the others: members of the first release skip them, and one that cannot be
-//! read does not spoil its packet.
+//! Describes the sections that are decoded separately from their packet. The first release skips them, and a malformed
+//! one does not invalidate the packet.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! Reads the files: `key value` lines, then `bytes` in hexadecimal with comments, then `meaning` or `error`.
+//! Parses golden vector files: `key value` lines, then `bytes` in hexadecimal with comments, then `meaning` or `error`.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Whole members with disks that use their [`Client`], with a check that no lock has two holders.
+//! A test cluster of full members, each with a disk and a [`Client`]. It checks that no lock has two holders.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Members without a seat.
+//! Non-voting members, which follow the committee without a seat.
 
 use gossip_committee::registry::Held;
 use gossip_committee::{Answer, KEY};

@@ -1,4 +1,4 @@
-//! Foundings that meet.
+//! Concurrent attempts to bootstrap a committee.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Claims and their lease.
+//! Lock requests (claims) and their leases.
 
 use gossip_committee::registry::Held;
 use gossip_sim::world::Application;

@@ -1,4 +1,4 @@
-//! Logs that are damaged or cannot be written.
+//! Corrupt or unwritable logs.
 
 use gossip_committee::Trouble;
 use gossip_sim::world::{Application, World};

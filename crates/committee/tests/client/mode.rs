@@ -1,4 +1,4 @@
-//! Members that reach no majority.
+//! Members that cannot reach a majority.
 
 use gossip_committee::Trouble;
 use gossip_sim::world::Application;

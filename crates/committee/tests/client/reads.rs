@@ -1,4 +1,4 @@
-//! Reads without a decision.
+//! Reads that need no consensus decision.
 
 use gossip_committee::registry::Reply;
 use gossip_committee::{Answer, Ticket};

@@ -1,4 +1,4 @@
-//! A committee that keeps its size while seats die.
+//! The committee maintains its size by replacing failed voters.
 
 use std::collections::BTreeMap;
 

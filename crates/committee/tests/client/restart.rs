@@ -1,4 +1,4 @@
-//! Locks of a member's earlier life.
+//! Locks that a member held before it restarted.
 
 use gossip_sim::world::Application;
 

@@ -1,4 +1,4 @@
-//! Locks under random restarts, splits, and full, hung or damaged disks. `COMMITTEE_SEEDS` chooses the seeds.
+//! Locks under random restarts, partitions, and full, hung or corrupt disks. `COMMITTEE_SEEDS` selects the seeds.
 
 use gossip_committee::registry::Held;
 use gossip_sim::world::Application;

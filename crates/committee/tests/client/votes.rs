@@ -1,4 +1,4 @@
-//! Seats that are live, and cannot vote.
+//! Voters that are alive but unable to vote.
 
 use gossip_sim::world::Application;
 

@@ -1,7 +1,7 @@
-//! A simulated committee with disks that forget what was not synced, and the checks that hold at all times.
+//! A simulated committee whose disks lose unsynced writes, and the invariants that it must maintain.
 //!
-//! Its members are plain nodes with a [`Committee`]. A whole member's committee always runs the registry, while these
-//! checks need [`Chain`], whose state shows each command and their order.
+//! Its members are plain nodes with a [`Committee`], because a full member's committee always runs the registry. These
+//! checks need [`Chain`] instead, whose state reflects every command and their order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

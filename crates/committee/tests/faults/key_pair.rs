@@ -1,4 +1,4 @@
-//! Key pairs that are set after the member has begun to run.
+//! Setting a key pair on a member that is already running.
 
 use std::time::Duration;
 

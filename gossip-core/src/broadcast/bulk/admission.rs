@@ -48,8 +48,8 @@ impl<P: Peer> Bulk<P> {
         // The largest accepted payload is half the size of the store. Publishers apply the same limit.
         let max = cx.config.broadcast.bulk_bytes / 2;
         if self.bodies.get(short).is_some_and(|other| other.is_confirmed && other.message.id != message.id) {
-            // The stored payload belongs to a different message with the same short id (a hash collision). All
-            // downstream members already have that payload, so evict it.
+            // Hash collision: another message's payload is stored under this short id. It is safe to evict, because all
+            // downstream members already have it.
             self.forget(short);
         }
         let is_free = !self.knows(short);

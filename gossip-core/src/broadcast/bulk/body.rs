@@ -63,8 +63,8 @@ pub(super) struct Body {
     /// Whether any member may request any part. The publisher first offers each part to a single partner
     /// (super-seeding), and sets this flag when that phase ends, normally because every part has been requested.
     pub(super) open: bool,
-    /// When the payload was added. At the publisher, the super-seeding timeout is measured from this time. While there
-    /// are parts left to offer, the first request for each part resets it.
+    /// When the payload was added. The publisher measures its super-seeding timeout from this time, and resets it
+    /// whenever a part is requested for the first time, until all parts have been offered.
     pub(super) since: Instant,
     /// When a member last requested the payload, or when a part of the payload last arrived.
     pub(super) touched: Instant,

@@ -244,8 +244,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Fills a partner's congestion window with part requests. Unless the `now` flag is set, this holds back small
-    /// batches and skips payloads that had no part to request on the previous call.
+    /// Fills a partner's congestion window with part requests. If `now` is false, small batches are deferred, and
+    /// payloads that had nothing to request on the previous call are skipped.
     pub(super) fn request_parts(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, now: bool) {
         let shared_room = self.downlink.parts().saturating_sub(self.parts_in_flight());
         let Some(partner) = self.partners.get_mut(slot).filter(|partner| partner.is_source) else { return };
@@ -432,7 +432,7 @@ impl<P: Peer> Bulk<P> {
             let count = incomplete().count();
             let first = cx.rng.below(count);
             let circle = || incomplete().skip(first).chain(incomplete().take(first));
-            // If there are too many payloads, prioritise those that the partner has not reported on.
+            // The query may not cover every payload, so prioritise those that the partner has not reported on yet.
             let is_urgent = |(_, body): &(ShortId, &Body)| count <= MAX_WANTED || body.answered >> slot & 1 == 0;
             let urgent = circle().filter(is_urgent).take(MAX_REPORTS);
             let others = circle().filter(|one| !is_urgent(one)).take(MAX_WANTED);

@@ -70,8 +70,8 @@ impl PushBackoff {
         }
     }
 
-    /// Returns the timeout for a pushed part, which is `reorder_window` multiplied by the current backoff. On a fast
-    /// path, no backoff is needed. Backoff raises the result above `timeout` only after several spurious requests.
+    /// Returns the timeout for a pushed part: `reorder_window` times the current backoff factor. The result is capped
+    /// at the larger of `timeout` and `reorder_window`, and that cap doubles with every second backoff step.
     pub(super) fn wait(&self, reorder_window: Duration, timeout: Duration) -> Duration {
         (reorder_window * (1 << self.backoff_exponent))
             .min(timeout.max(reorder_window) * (1 << (self.backoff_exponent / 2)))

@@ -37,8 +37,8 @@ use crate::wire::tag;
 const MARK_PERCENT: u64 = 25;
 /// A member counts as lagging once its unread messages fill this percentage of the window.
 const LAG_PERCENT: u64 = 80;
-/// For ordered messages, the publisher first polls the other members after `broadcast.ordered_bytes / ORDERED_DIVISOR`
-/// bytes. The poll tells receivers that they can fetch these messages again, which they must learn before their reorder
+/// The publisher sends its first progress query after `broadcast.ordered_bytes / ORDERED_DIVISOR` bytes of ordered
+/// messages. The query tells receivers that they can fetch these messages again, so it must arrive before their reorder
 /// buffers fill up.
 const ORDERED_DIVISOR: u64 = 16;
 /// Maximum number of progress queries sent in one pass over the other members.

@@ -166,8 +166,8 @@ impl Log {
         self.origins.get_mut(&id.origin)?.record_mut(id.generation)
     }
 
-    /// Whether a message was received or declared lost. Also true for any message from before a publisher's restart
-    /// once the record of that generation has been dropped.
+    /// Whether a message was received or declared lost. Once the record of a publisher's earlier generation has been
+    /// dropped, this is true for all messages of that generation.
     pub(crate) fn knows(&self, id: MessageId) -> bool {
         let Some(latest) = self.origins.get(&id.origin) else { return false };
         match latest.record(id.generation) {
@@ -318,8 +318,8 @@ impl Log {
             // Always admit members, or their messages would not be forwarded. The member table bounds their number.
             let is_crowded = known && self.origins.len() >= 2 * retention.max_origins;
             if !known {
-                // For a non-member, the search for an origin to evict always starts at the same position, so that a
-                // flood of non-members cannot evict all the other origins.
+                // Always start the eviction scan at the same position for non-members, so that a flood of them cannot
+                // evict every other origin.
                 self.checked = self.announced;
             }
             let made_room =

@@ -133,7 +133,7 @@ impl<P: Peer> Broadcast<P> {
         match section {
             Section::Messages(messages) => self.handle_messages(cx, from, messages),
             Section::Receipt(receipt) => self.handle_receipt(cx, from, receipt),
-            // Only live members get an answer.
+            // Respond only to live members.
             _ if !known => (),
             Section::Interests(advertised) => self.set_response_filter(cx, from, &advertised),
             Section::Digest(digest) => self.handle_digest(cx, from, digest),

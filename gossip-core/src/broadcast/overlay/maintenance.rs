@@ -24,8 +24,8 @@ const MIN_MEASURED: usize = 8;
 /// How long a node may have no route to the root before it requests an extra link, as a multiple of its slowest link's
 /// timeout. The extra link helps if all current neighbours have lost their routes too.
 pub(crate) const NO_ROUTE_TIMEOUTS: u32 = 2;
-/// After losing a link, the node asks two members instead of one for each missing link, for this long. The same failure
-/// may also have affected the members that it asks.
+/// How long fast repair lasts after a link is lost. During this time the node asks two members for each missing link
+/// instead of one, because the same failure may have affected them too.
 const FAST_REPAIR_TIME: Duration = Duration::from_secs(2);
 /// How long a node that is attached to the tree searches for more links before the search slows down.
 const FAST_SEEK_TIME: Duration = Duration::from_secs(20);

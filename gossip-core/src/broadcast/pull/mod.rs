@@ -201,7 +201,8 @@ impl<P: Peer> Broadcast<P> {
     /// Removes the messages in `requested` from the responses that are already queued for `member`, to avoid sending
     /// them twice. Also limits the remaining queued messages to one full response.
     ///
-    /// The member would obtain the truncated messages elsewhere before this node could send them.
+    /// Truncating is safe, because the member would get the remaining messages elsewhere before this node could send
+    /// them.
     fn trim_queued_responses(&mut self, member: &P, requested: &[HistoryIndex]) {
         let mut room = MAX_PULLED;
         self.intents.retain(|to, intent| match intent {

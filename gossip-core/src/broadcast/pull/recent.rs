@@ -34,8 +34,8 @@ impl<P: Peer> Broadcast<P> {
         // when they arrived here: the member probably got them too long ago to list them.
         let settled_after = timing::settled_after(cx);
         let should_be_listed = |flight: &Flight| cx.now >= flight.accepted_at + settled_after && !flight.settled;
-        // The member's list may cover a shorter time span than this node's list, so compare only the messages from the
-        // more recent half of this node's span.
+        // Compare only the newer half of the recent period, because the member's list may not reach as far back as this
+        // node's.
         let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).filter(|(_, flight)| should_be_listed(flight));
         let missing_at_peer = recent.filter(|(_, flight)| !listed.contains(&flight.short)).map(|(index, _)| index);
         let indices: SmallVec<[HistoryIndex; 4]> = missing_at_peer.take(MAX_SMALL_RESPONSE_MESSAGES).collect();

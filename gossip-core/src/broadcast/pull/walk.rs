@@ -39,9 +39,8 @@ const MAX_DOUBLINGS: u32 = 5;
 const WALKS_PER_DOUBLING: u32 = 4;
 /// How long until a persistent fingerprint mismatch is treated as a new one, in multiples of [`timing::settled_after`].
 const MISMATCH_LIFETIME_FACTOR: u32 = 25;
-/// After this many maximum-size pull requests have returned nothing new, the digest comparison skips the current
-/// publisher's remaining messages. A digest lists only a range of sequence numbers, and the peer may not have every
-/// message in that range.
+/// Number of maximum-size pull requests that may return nothing new before the comparison skips to the next publisher.
+/// This can happen because a digest lists only a range of sequence numbers, and the peer may have gaps in it.
 const MAX_EMPTY_REQUESTS: u8 = 8;
 /// The token for requesting a single page of a digest, without continuing to the following pages.
 pub(in crate::broadcast) const SINGLE_PAGE: u8 = 0;

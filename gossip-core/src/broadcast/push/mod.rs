@@ -49,7 +49,7 @@ const ACK_DELAY: Duration = Duration::from_millis(4);
 /// Minimum number of neighbours that an urgent message is pushed to.
 const URGENT_FANOUT: usize = 3;
 
-/// Where one neighbour's copy of a message falls in the order in which this node sent the copies.
+/// The position of one neighbour's copy in a message's send order.
 struct SendOrder {
     /// Number of copies that were sent before this one.
     position: usize,

@@ -106,7 +106,7 @@ impl MessageHandOver {
     pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, targets: &HandoffTargets) {
         self.review(broadcast);
         self.answering &= targets.live(cx.table).fold(0, |live, (target, _)| live | target);
-        // If packets are still queued, the uplink is saturated, and sending more would only lengthen the queue.
+        // Queued packets mean that the uplink is saturated, so sending more would only lengthen the queue.
         let has_room = broadcast.intents.is_empty();
         self.resends_left = if has_room { RESENDS_PER_ROUND } else { 0 };
 

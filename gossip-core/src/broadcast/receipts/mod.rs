@@ -30,8 +30,8 @@ const MAX_ASKED: usize = 4096;
 /// Maximum number of members that a survey queries per `REQUEST_INTERVAL`.
 const QUERY_BATCH: usize = 64;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
-/// Maximum number of times that this node asks other members whether they have a message before reporting it as
-/// unacknowledged. This applies to messages that it published while it had no neighbours.
+/// Maximum number of receipt requests for a message that was published while this node had no neighbours. After that,
+/// the message is reported as unacknowledged.
 const MAX_RECEIPT_REQUESTS: u8 = 3;
 
 /// The delivery status of a message, returned by [`super::Broadcasts::delivery`].

@@ -53,8 +53,8 @@ const MAX_ROUNDS_AHEAD: u16 = 1 << 14;
 const ROOT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Fixed cost added to each hop's latency, in distance units.
 const HOP_COST: u32 = 4;
-/// Minimum cluster size at which the tree is optimised for fewer hops. At this size, two extra copies of a message,
-/// sent as a shortcut to the root, add at most 2 % to its traffic.
+/// Minimum cluster size at which the tree is optimised for fewer hops. The shortcut to the root costs two extra copies
+/// of each message, which is at most 2 % overhead at this size.
 pub(crate) const MANY_MEMBERS: usize = 100;
 /// Unit of distances, in microseconds.
 pub(crate) const UNIT: u128 = 64;
@@ -450,8 +450,8 @@ impl<P: Peer> Broadcast<P> {
                 self.tree.advertise_at = Some(self.tree.advertise_at.map_or(at, |first| first.min(at)));
                 continue;
             }
-            // An advert for a better root (one with a lower short name) does not increase the backoff. This is safe
-            // because, until the root is lost, each member can take over as a better root at most once.
+            // Do not increase the backoff when advertising a better root (one with a lower short name). The number of
+            // such adverts is bounded, because each member can become the root only once until the root is lost.
             let lower = link.last_sent.is_some_and(|last_sent| advert.root < last_sent.root);
             link.adverts.sent(cx.now, link.path.timeout(), !lower);
             self.tree.needs_round &= !advert.hurry;

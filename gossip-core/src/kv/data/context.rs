@@ -19,8 +19,8 @@ const MAX_RUNS: usize = 1024;
 const WRITER_BYTES: usize = 24;
 const RUN_BYTES: usize = 2;
 
-/// Returns the maximum number of writers in the context. It allows one more writer per member than the limit for local
-/// writes does, because all members may make their first write concurrently.
+/// Returns the maximum number of writers in the context. This exceeds the limit for local writes by
+/// `membership.max_members`, because all members may make their first write concurrently.
 pub(crate) fn max_writers(config: &Config, budget: &Budget) -> usize {
     max_writers_for_local_write(config).saturating_add(config.membership.max_members).min(budget.writers)
 }

@@ -40,9 +40,8 @@ pub(in crate::kv) struct Stability {
     /// When `next` was captured. `reached_began` is when the latest stable state was captured.
     began: Instant,
     reached_began: Instant,
-    /// The members that still had not seen all writes in `next` after `membership.forget_after`. Once this is set, the
-    /// node waits only for these members. Otherwise, a steady stream of new members could keep the writes from ever
-    /// becoming stable.
+    /// The members that were still missing writes from `next` after `membership.forget_after`. Once this is set, the
+    /// node waits only for them, so that a steady stream of new members cannot delay stability forever.
     awaited: Option<BTreeMap<Identity, u64>>,
     checked_at: Instant,
     /// The last time at which a member was absent, meaning that it was down, had left or had only just joined.
@@ -77,9 +76,9 @@ impl Stability {
 
     /// Records how many members are known and how many are alive, in order to detect absent members.
     ///
-    /// A replica state can become stable without confirmation from absent members, but the purge of expired entries
-    /// waits for those members. If there are expired entries when the last absence ends, the state therefore gets a new
-    /// sequence number, which the returning members must also confirm.
+    /// Stability can advance without absent members, but expired entries must not be purged without them. If there are
+    /// expired entries when the last member returns, the state gets a new sequence number, which forces the returning
+    /// members to confirm it too.
     fn record_members(&mut self, now: Instant, known: usize, live: usize, has_expired_entries: bool) {
         let were_keys_waiting = self.has_absence && has_expired_entries;
         self.has_absence = known > live || live > self.live_members.max(1);

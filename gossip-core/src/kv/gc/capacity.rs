@@ -126,8 +126,8 @@ impl<P: Peer> KvState<P> {
     /// Whether a reserved key (one that tasks, the committee or access control depend on) fits in the space set aside
     /// for such keys.
     ///
-    /// That space is 1/16 of the budget and is available even if the store is full. The one reserved key that is shared
-    /// is exempt from the limit on the number of keys, and gets extra space for its value.
+    /// That space is 1/16 of the budget and is available even if the store is full. The only shared reserved key is
+    /// exempt from the key count limit, and gets extra space for its value.
     fn has_reserved_capacity(&self, cx: &Cx<'_, P>, key: &Key, growth: Size) -> bool {
         let used = self.store.reserved();
         let shared_bytes = if key.scope() == Scope::Shared { cx.budget.value } else { 0 };

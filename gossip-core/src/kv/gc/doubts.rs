@@ -25,8 +25,8 @@ use crate::protocol::Cx;
 pub(super) const MIN_CAPACITY: usize = 16_384;
 /// The memory overhead of each writer in a `DoubtList`, expressed as an equivalent number of counter ranges.
 const RUNS_PER_WRITER: usize = 4;
-/// A batch update rebuilds a `DoubtList` from scratch if the batch has at least this many ranges and the ratio of list
-/// size to batch size is at most this number.
+/// A batch update rebuilds a `DoubtList` from scratch if the batch has at least this many ranges and the list is at
+/// most this many times as large as the batch.
 const REBUILD_RATIO: usize = 64;
 
 #[derive(Debug)]

@@ -84,9 +84,9 @@ impl<P: Peer> KvMut<'_, P> {
             return true;
         }
 
-        // Decide whether the expired content must be deleted on members that are down. If a member has not seen the
-        // write that set the TTL, it needs the deletion, or its older content would be merged back in when it returns.
-        // If it has seen that write, its copy expires anyway, unless the member renews the key.
+        // Decide whether members that are down need an explicit deletion. A member that missed the write that set the
+        // TTL does, or it would resurrect its older content when it returns. On a member that saw that write, the key
+        // expires anyway unless the member renews it.
         let all_know_ttl = expired.heads().iter().all(|head| state.stability.is_stable(head));
         // Copies on live members may expire slightly later than this node's copy, so a write soon after the expiry must
         // still delete them, even while a member is down. This matters because a member can be down for a day, during

@@ -291,8 +291,8 @@ impl<P: Peer> KvState<P> {
                 self.adopt_expiry(cx, &key, &item);
             }
 
-            // Send the merged key back. The sender reports which of this node's writes are superseded only once it sees
-            // that its own state of the key has been merged here.
+            // Send the merged state back. The peer reports which of this node's writes are superseded only after it
+            // sees that this node has merged the peer's state.
             let is_taken = !states.wants_answer && outcome == JoinOutcome::Changed && !item.is_deletion();
             if is_taken && !self.store.dots(&key).iter().all(|dot| item.covers(dot)) {
                 offered_again.extend(self.store.index().slot(key.as_ref()));

@@ -46,9 +46,8 @@ impl<P: Clone + Eq> FramesInFlight<P> {
         let Some(at) = self.0.iter().position(|frame| frame.to == *by) else { return false };
         let Dot { writer, counter } = self.0[at].last_write;
         let is_lacking = lacking.iter().any(|(of, first, last)| *of == writer && (*first..=*last).contains(&counter));
-        // A frame that has timed out still counts as in flight for this one request, which is therefore answered with
-        // datagrams. Otherwise, a member that sends requests infrequently would only ever be sent frames, even if they
-        // are all lost.
+        // Treat a timed-out frame as in flight one last time, so that this request is answered with datagrams.
+        // Otherwise, a member whose requests are infrequent would always be sent frames, even if none of them arrives.
         if self.0[at].lost_at <= now {
             self.0.remove(at);
         }

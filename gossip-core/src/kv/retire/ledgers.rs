@@ -180,9 +180,9 @@ impl<P: Peer> KvState<P> {
             return true;
         }
 
-        // A ledger records its own age, and each rewrite increases that age by how long the writing member has known
-        // the ledger. A recently started member would add too little, so it uses a higher threshold and leaves the
-        // rewrite to others.
+        // Each rewrite advances the ledger's age by the time for which the writing member has known the ledger. A
+        // recently started member would understate the age, so it uses a higher threshold and leaves the rewrite to
+        // others.
         let is_new_member = tracked.since < self.retirement.started_at + RESTART_TIME;
         let half = batch_bytes(cx) / 2;
         let margin = half * usize::from(is_new_member) + ((half * draw as usize) >> 16);

@@ -23,8 +23,7 @@ const QUERY_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of probe intervals between samples of the latest retirement record's number (see `sample_records`). This
 /// leaves a member more than enough time to catch up between samples.
 const SAMPLE_PROBES: u32 = 600;
-/// The threshold that selects which members check the cluster for older software versions in advance, before any key
-/// needs compacting.
+/// Selects the members that check for older software versions ahead of time, before any key needs compacting.
 ///
 /// Each member adds a random delay to its retirement checks, and is selected if that delay is below this many
 /// milliseconds. In a large cluster, about eight members are selected.

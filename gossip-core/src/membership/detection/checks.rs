@@ -213,8 +213,8 @@ impl Checks {
     }
 
     /// Retains a closed check whose acks may still arrive. If the list is full, the new check is dropped unless the
-    /// oldest has expired. If the oldest were always evicted, checks would be dropped before their acks arrive when
-    /// many members are slow.
+    /// oldest has expired. Always evicting the oldest would discard checks before their acks arrive when many members
+    /// are slow.
     pub(super) fn await_late_acks(&mut self, now: Instant, check: Check) {
         if self.unanswered.front().is_some_and(|oldest| oldest.age(now) >= MAX_LAG) {
             self.unanswered.pop_front();

@@ -31,9 +31,9 @@ use crate::wire::membership::Suspicion;
 /// Number of pings sent to a suspect at the fast rate of four per probe interval. After that, the suspect is pinged
 /// once per interval.
 const MAX_FAST_PINGS: u8 = 24;
-/// Before a node declares a member down without confirmations, it extends the timeout once for each member that could
-/// have confirmed, up to this many times. The more members are unresponsive at the same time, the more likely it is
-/// that this node is at fault.
+/// Maximum number of timeout extensions before a node declares a member down without confirmations. The timeout is
+/// extended once per member that could have confirmed, because the more members are unresponsive, the more likely the
+/// fault is local.
 const MAX_CONFIRMERS: usize = 5;
 /// Replaces [`MAX_CONFIRMERS`] if another member has also reported the suspect.
 const MAX_CONFIRMERS_IF_SECONDED: u32 = 2;

@@ -120,8 +120,8 @@ impl<P: Peer> Membership<P> {
     pub(in crate::membership) fn admits_joiner(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let received = self.cluster.received.take().filter(|(sender, _)| *sender == from.sender);
         let Some((_, received)) = received else { return true };
-        // Unless this node restored its cluster id, accept a joiner from a remembered address even if its id differs,
-        // because parts of a cluster that restart without the saved id each create a new one.
+        // If parts of a cluster restart without the saved cluster id, each creates a new one. Therefore accept a joiner
+        // from a remembered address even if its id differs, unless this node restored its own cluster id.
         let remembered = !self.cluster.resumed && self.address_book.is_remembered(from.addr);
         let known = remembered || cx.table.find(from.sender.id).is_some();
         if received.id == self.cluster.id || received.is_contact || known || self.address_book.is_named(from.addr) {

@@ -51,8 +51,9 @@ impl<P: Peer> Joining<P> {
         self.unknown_sender.as_ref().map(|sender| sender.at)
     }
 
-    /// Records an unknown node that has probed this one. Usually the gossip about it is still in flight. Otherwise this
-    /// node has lost its state or two clusters need to merge, and tracking one sender at a time is enough for both.
+    /// Records an unknown node that has probed this one. Usually the gossip about it is still in flight. If not, either
+    /// this node has lost its state or two clusters need to merge. In both cases it is enough to track one sender at a
+    /// time.
     pub(in crate::membership) fn notice(
         &mut self,
         now: Instant,

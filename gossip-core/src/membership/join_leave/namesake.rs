@@ -6,8 +6,8 @@
 //!
 //! - The loser receives a record with its id and another address. It pings that address, and stops if it gets an ack.
 //! - The winner is pinged by the loser and pings back. If it gets an ack, it supersedes all other records for its id.
-//! - A third member is pinged by a node that its table has at another address, and pings back. If it gets an ack, it
-//!   sends that node the conflicting record.
+//! - A third member is pinged from an address that differs from the sender's entry in its table, and pings back. If it
+//!   gets an ack, it sends that node the conflicting record.
 
 use gossip_collections::{SmallVec, VecDeque};
 

@@ -21,9 +21,9 @@ const ONE: i64 = 1 << 16;
 const ERROR: i64 = 255;
 /// The highest wire error at which a coordinate is considered reliable. It corresponds to 25 % of the round-trip time.
 const MAX_RELIABLE_ERROR: u8 = 64;
-/// A sample moves the coordinate by at most the sample's deviation (measured minus predicted round-trip time) divided
-/// by this value, which is the inverse of Vivaldi's c_c (§2.5). The step is larger than in the paper, because the
-/// round-trip times are already smoothed.
+/// Limits how far one sample moves the coordinate: at most the deviation (measured minus predicted round-trip time)
+/// divided by this value. It is the inverse of Vivaldi's `c_c` (§2.5). The step is larger than in the paper, because
+/// the round-trip times are already smoothed.
 const STEP_DIVISOR: i64 = 2;
 /// Limits how far one sample moves the error estimate. It is the inverse of the constant `c_e` in Vivaldi.
 const ERROR_DIVISOR: i64 = 4;

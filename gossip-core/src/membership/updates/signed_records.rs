@@ -222,8 +222,8 @@ impl<P: Peer> Membership<P> {
         if let Some(signer) = &mut self.signing.0 {
             signer.heard = signer.heard.max(record.member.generation);
         }
-        // A node that is alone after a restart may not know the member that declared it down, so it cannot verify that
-        // member's signature. It also cannot learn of that member until it has refuted the verdict.
+        // Skip the signature check if this node is alone after a restart. It may not know the member that declared it
+        // down, and cannot learn of that member until it has refuted the verdict.
         let is_alone = heard && cx.table.live().len() == 1 && matches!(record.claim, Claim::Down { .. });
         if is_self_signed || is_alone || self.is_signed_by_member(cx, record, signatures) {
             self.apply_to_me(cx, record);

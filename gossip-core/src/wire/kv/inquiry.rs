@@ -43,8 +43,8 @@ pub enum Inquiry<'a> {
         /// The keys, each with its heads: the writes that have not been superseded on the sender.
         keys: List<'a, KeyHeads<'a>>,
     },
-    /// Kind 4: the response to `AskHeads`. It lists each key for which the responder has merged all the writes in the
-    /// request, or holds nothing, only a plain value or only expired content.
+    /// Kind 4: the response to `AskHeads`. A key is listed if the responder has merged all of its writes from the
+    /// request. It is also listed if, on the responder, it is absent, holds only a plain value or has expired.
     Heads {
         /// The request id (4 bytes).
         number: u32,

@@ -27,8 +27,8 @@ const MAX_STREAM_RTT: Duration = Duration::from_millis(10);
 /// transports queue per peer.
 const INITIAL_WINDOW: usize = 16 << 10;
 const MAX_WINDOW: usize = 768 << 10;
-/// If a stream request completes within this time, the window grows to `GROWTH` times the bytes that were outstanding.
-/// A link that reaches the maximum window has therefore carried about 4 MB/s, and is considered fast.
+/// A stream request that completes within this time grows the window to `GROWTH` times the bytes that were outstanding.
+/// Reaching the maximum window therefore takes about 4 MB/s, and marks the link as fast.
 const FAST_ORDER_TIME: Duration = Duration::from_millis(50);
 const GROWTH: usize = 4;
 /// A link is considered too slow for streaming once this many requests have completed late without the window growing.
@@ -94,7 +94,7 @@ impl Orders {
     /// Records that a frame arrived from the neighbour.
     pub(in crate::broadcast::bulk) fn on_frame(&mut self, now: Instant, stream: &mut Stream) {
         if !self.has_received || self.window == MAX_WINDOW {
-            // The stream connection works, so attribute any earlier timeout to a slow connection setup or a paused
+            // The connection works, so any earlier timeout was probably caused by slow connection setup or a paused
             // process.
             stream.handle_heard();
         }

@@ -17,13 +17,12 @@ use crate::time::Instant;
 use crate::wire::streamed::{Order, Span};
 use crate::wire::{List, Writer};
 
-/// How long a neighbour is expected to keep requesting streamed payloads after its last such request, when the message
-/// rate is high.
+/// At high message rates, a neighbour that requests a streamed payload is assumed to keep doing so for this long.
 const REMEMBERED: Duration = Duration::from_secs(30);
 /// Keepalive interval for a neighbour that is waiting for streamed parts, in multiples of [`base_timeout`].
 const KEEP_ALIVE_TIMEOUTS: u32 = 2;
-/// A request to stream a payload that is still in this node's backlog is rejected if no part arrives for this long, in
-/// multiples of [`base_timeout`]. Neighbours with full stores could otherwise deadlock.
+/// How long a stream request for a backlogged payload may wait for a part before it is rejected, in multiples of
+/// [`base_timeout`]. Without this timeout, neighbours with full stores could deadlock.
 const BACKLOG_TIMEOUTS: u32 = 5;
 /// Maximum number of streamed copies of a payload, so that peers cannot make this node upload indefinitely.
 const MAX_COPIES: u32 = 2 * MAX_LINKS as u32;

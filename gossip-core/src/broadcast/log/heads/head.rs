@@ -28,7 +28,7 @@ pub(super) struct Head {
     pub(super) short_name: u32,
     pub(super) first: Published,
     pub(super) last: Published,
-    /// No message after `last`, up to and including this sequence number, is an application message.
+    /// The sequence numbers after `last`, up to and including this one, are known to contain no application messages.
     pub(super) quiet_through: u64,
     /// Messages up to this sequence number are not expected, because they were published before this node joined or
     /// received before it restarted.

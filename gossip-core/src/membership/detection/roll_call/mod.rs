@@ -25,8 +25,8 @@ const PROBES_PER_STEP: u32 = 4;
 /// A roll call (a probe of all members) ends early after this many acks, because the members that responded cover the
 /// rest with their own roll calls.
 const ENOUGH_ANSWERS: u8 = 16;
-/// For `INTERVALS_AFTER_RECOVERY` probe intervals after an unresponsive member recovers, a member counts towards a roll
-/// call only once it has been unresponsive for this many suspicion timeouts.
+/// The number of suspicion timeouts for which a member must be unresponsive to count towards a roll call. This
+/// threshold applies for `INTERVALS_AFTER_RECOVERY` probe intervals after any unresponsive member recovers.
 const TIMEOUTS_AFTER_RECOVERY: u32 = 3;
 const INTERVALS_AFTER_RECOVERY: u32 = 64;
 

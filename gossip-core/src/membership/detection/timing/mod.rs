@@ -58,9 +58,8 @@ pub(super) fn suspicion_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> 
     cx.table.loss.stretch(for_peer.max(cx.uplink.least_patience(cx.now))) + excess_ack_timeout(cx, index)
 }
 
-/// Returns how much longer this node waits, for each member that could have confirmed, before it declares a suspect
-/// down on its own. The time is capped, because a long `suspicion.patience` is meant to tolerate pauses of the suspect
-/// and should not be multiplied.
+/// Returns the extra wait per potential confirmer before this node declares a suspect down on its own. It is capped so
+/// that a long `suspicion.patience`, which is meant to tolerate pauses of the suspect, is not multiplied.
 pub(super) fn confirmer_timeout<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let config = &cx.config.membership;
     (config.suspicion.patience * 2).min(config.probe_interval * 5)
