@@ -1,4 +1,4 @@
-//! The answer of commands that this build leaves out.
+//! The error for commands whose Cargo feature is disabled in this build.
 
 use crate::exit::Failure;
 

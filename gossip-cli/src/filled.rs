@@ -1,4 +1,4 @@
-//! Struct literals for the API's types that can grow.
+//! Struct literal syntax for the API's `#[non_exhaustive]` types.
 
 /// Creates a `#[non_exhaustive]` struct of another crate from a literal. The other fields get their defaults.
 macro_rules! filled {

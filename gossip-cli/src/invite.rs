@@ -77,7 +77,7 @@ pub(crate) fn exposed(invite: Invite) -> Result<gossip_api::current::Invite, Fai
     Ok(gossip_api::current::Invite { invite: text.to_string(), contacts: invite.contacts, needs_key_pair: false })
 }
 
-/// Draws a key that packets can tell from those of a keyring.
+/// Generates a key whose id differs from that of every key in the keyring.
 pub(crate) fn new_key(beside: &Keyring) -> Result<Zeroizing<[u8; 32]>, Failure> {
     let mut key = Zeroizing::new([0; 32]);
     loop {

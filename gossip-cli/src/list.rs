@@ -1,4 +1,4 @@
-//! Lists with commas. Spaces around an item and empty items are ignored: `a, b` and `a,`.
+//! Parses comma-separated lists. Spaces around items and empty items are ignored, as in `a, b` and `a,`.
 
 use std::ffi::OsString;
 

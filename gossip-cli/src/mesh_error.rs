@@ -1,4 +1,4 @@
-//! Errors of the library, as failures of a command.
+//! Converts `gossip-mesh` errors into CLI failures.
 
 use gossip_mesh::{Cause, Error, ErrorKind};
 

@@ -1,4 +1,4 @@
-//! Names and tags as the user writes them.
+//! Parses and validates member names and tags.
 
 use std::collections::BTreeMap;
 

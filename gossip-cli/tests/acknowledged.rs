@@ -1,4 +1,4 @@
-//! `set --wait` and `delete --wait` are answered when other members have the write, and list those with and without it.
+//! `set --wait` and `delete --wait` wait for replication, and list the members with and without the write.
 
 use crate::support::{Agent, Ended, Site, with_growing_timeout};
 use rustix::process::Signal;

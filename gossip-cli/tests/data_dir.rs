@@ -1,4 +1,4 @@
-//! Data that survives the end of a process, and the handling of damaged files.
+//! Persistence across restarts, and the handling of corrupt files.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! The children of tests have default signals.
+//! Child processes of tests do not inherit blocked or ignored signals.
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::Stdio;

@@ -1,4 +1,4 @@
-//! Answered writes survive every end of the process, and an agent copes with a full disk.
+//! Acknowledged writes survive however the process terminates, and an agent copes with a full disk.
 //!
 //! `GOSSIP_KILLS=200 cargo test -p gossip-cli --test cli durability` runs the long form of the kill test. It prints its
 //! seed, and `GOSSIP_SEED` repeats it. `GOSSIP_WRITES=20000` measures answered writes for longer. Both need `--

@@ -1,4 +1,4 @@
-//! The examples without a runtime, each beside an agent that encrypts its packets.
+//! Runs each example that has no async runtime against an agent with encryption enabled.
 
 use std::sync::mpsc::{self, TryRecvError};
 use std::thread;

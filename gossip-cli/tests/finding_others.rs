@@ -1,4 +1,4 @@
-//! Contacts as they occur in practice: names that resolve late or to several addresses, beside contacts that are gone.
+//! Joining through contacts (seed nodes) that resolve late, resolve to several addresses, or no longer exist.
 
 use gossip_conformance::machine::{Need, lacks};
 use gossip_conformance::unused_addr;

@@ -1,4 +1,4 @@
-//! The commands at an agent whose key-value store is full.
+//! CLI behaviour when the agent's key-value store is full.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Agents with key pairs: from the first start, through a running change-over, and after a `deny`.
+//! Per-member authentication with key pairs: from the first start, during a live migration, and after a `deny`.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

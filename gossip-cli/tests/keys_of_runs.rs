@@ -1,4 +1,4 @@
-//! Own keys that end with the run of their agent.
+//! Ephemeral keys, which last only as long as the agent process that wrote them.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Limits are seen coming, and a problem lasts until its cause is over.
+//! The agent warns before a limit is reached, and reports a problem until its cause is resolved.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! An agent tells whether it is ready, reloads on request, and says what its stop has left behind.
+//! Readiness, configuration reloads, and the reporting of unfinished work at shutdown.
 
 use std::net::UdpSocket;
 

@@ -1,4 +1,4 @@
-//! Every reader stops at its limit and names it, and the limits of tasks are keys of the configuration.
+//! Oversized input is rejected with an error that states the limit, and task limits are configurable.
 
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;

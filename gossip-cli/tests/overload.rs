@@ -1,4 +1,4 @@
-//! An agent with too many clients refuses waits with a reason, and still serves those who end them.
+//! An overloaded agent rejects blocking requests with a reason, but still serves the requests that unblock them.
 
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::{UnixListener, UnixStream};

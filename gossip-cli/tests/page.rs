@@ -1,4 +1,4 @@
-//! The page of the agent, in a real browser. Without Chromium and its driver only the answer itself is tested.
+//! The web dashboard in a real browser. Without Chromium and its driver, only the HTTP response is tested.
 
 use std::io::{BufRead as _, BufReader, Lines, Read as _, Write as _};
 use std::net::TcpStream;

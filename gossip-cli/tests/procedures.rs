@@ -1,4 +1,4 @@
-//! The procedures of the manual, each on a cluster with a committee and waiting tasks. Both outlast each of them.
+//! Runs the manual's operating procedures, and checks that the committee and queued tasks survive each one.
 
 mod security;
 

@@ -1,4 +1,4 @@
-//! Agents with a keyring: sealed from the start, with a new key, and with a wrong one.
+//! Encryption with a keyring: enabled from the start, with a new key, and with a wrong key.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

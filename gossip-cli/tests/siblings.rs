@@ -1,4 +1,4 @@
-//! Values that members wrote at the same time.
+//! Siblings: values written concurrently to the same key.
 
 use crate::support::{Agent, Site};
 

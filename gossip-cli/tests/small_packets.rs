@@ -1,4 +1,4 @@
-//! Link that cannot carry datagrams of the usual length.
+//! Agents on a link with a small MTU.
 
 use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};

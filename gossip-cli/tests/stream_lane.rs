@@ -1,4 +1,4 @@
-//! Agents with and without a stream lane.
+//! Agents with and without the stream lane (the TCP transport for large packets).
 
 use gossip_conformance::unused_addr;
 

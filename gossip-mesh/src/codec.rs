@@ -17,7 +17,7 @@ impl Codec<Bytes> {
 #[cfg(feature = "serde")]
 impl<T: serde::Serialize + serde::de::DeserializeOwned> Codec<T> {
     pub(crate) const JSON: Self = Self { encode: to_json, decode: |bytes| from_json(&bytes) };
-    /// Reads no bytes as `null`, which is what a command without input or output means.
+    /// Decodes an empty payload as `null`, to support commands without input or output.
     pub(crate) const JSON_OR_EMPTY: Self =
         Self { encode: to_json, decode: |bytes| from_json(if bytes.is_empty() { b"null" } else { &bytes }) };
 }

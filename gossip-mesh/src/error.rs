@@ -1,4 +1,4 @@
-//! The one error of this crate.
+//! The crate's error type.
 
 use std::fmt::{self, Display};
 use std::panic::{RefUnwindSafe, UnwindSafe};
@@ -43,7 +43,7 @@ impl PartialEq for Source {
 
 impl Eq for Source {}
 
-// It is only read.
+// The source is never mutated, so a panic cannot leave it inconsistent.
 impl UnwindSafe for Source {}
 impl RefUnwindSafe for Source {}
 

@@ -1,4 +1,4 @@
-//! The runtime of one member.
+//! Wraps a member's async runtime, adding its tracing span and cooperative yielding.
 
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, Weak};
@@ -39,7 +39,8 @@ impl Executor {
         if self.span.is_disabled() { work } else { Box::pin(work.instrument(self.span.clone())) }
     }
 
-    /// Yields if the member's tasks wait for their turn. A loop of calls that never wait would otherwise keep the member from its thread.
+    /// Yields if the member's background tasks are starved. A loop of calls that complete immediately would otherwise
+    /// monopolise the thread.
     pub(crate) async fn cooperate(&self) {
         if self.is_starved() {
             futures_lite::future::yield_now().await;

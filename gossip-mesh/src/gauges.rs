@@ -1,4 +1,4 @@
-//! The limits of the program around a member, such as the connections of an agent.
+//! Gauges through which the host application reports its own limits, such as an agent's client connections.
 
 use std::sync::{Arc, Mutex, Weak};
 

@@ -1,4 +1,5 @@
-//! Calls the application's handlers of requests and tasks, apart from the member if they block or it has its own thread.
+//! Invokes the application's request and task handlers. They run off the member's thread if they block, or if the
+//! member has a dedicated thread.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,4 +1,4 @@
-//! Invites: one secret string with the contacts, the label and the keyring of a cluster.
+//! Invites (join tokens): a secret string that holds a cluster's contacts, label and keyring.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The start and the end of a member.
+//! Member readiness and shutdown.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A member that listens on the loopback device reaches no other machine. The system reports nothing but silence.
+//! Diagnoses a member that is bound to loopback and so cannot reach remote contacts, which otherwise fails silently.
 
 use std::any::Any;
 use std::net::SocketAddr;

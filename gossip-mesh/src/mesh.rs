@@ -1,4 +1,4 @@
-//! The running member.
+//! The handle to a running member, and the state that it shares with its background tasks.
 
 use std::collections::BTreeMap;
 use std::fmt;

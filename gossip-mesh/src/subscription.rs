@@ -1,4 +1,4 @@
-//! The one type of all streams.
+//! The stream type that all subscriptions and watches return.
 
 use std::fmt;
 use std::pin::Pin;

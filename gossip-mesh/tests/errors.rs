@@ -1,4 +1,4 @@
-//! The things that errors and logs tell.
+//! The content of error messages and logs.
 
 use std::error::Error as _;
 use std::io;

@@ -1,4 +1,4 @@
-//! Members, their start and their end, and the test kit.
+//! Membership, startup, shutdown and the test kit.
 
 use gossip_core::aggregate::Values;
 use gossip_mesh::health::Kind;

@@ -1,4 +1,4 @@
-//! New members that meet only each other do not take themselves for the cluster.
+//! New members that have reached only each other do not assume that they have joined the cluster.
 
 use gossip_mesh::committee::{Declared, Faults, Growth, Mode};
 use gossip_mesh::testing::{Network, Simulated};

@@ -1,4 +1,4 @@
-//! A member that has refused keys does not take its view for the whole.
+//! A member that has rejected keys does not treat its replica as complete.
 
 use std::collections::BTreeMap;
 

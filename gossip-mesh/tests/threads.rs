@@ -1,4 +1,4 @@
-//! Members beside an application that blocks, and members without a runtime. All use real sockets.
+//! Members in a blocking application, and members without an async runtime. All tests use real sockets.
 
 use std::sync::{Mutex, mpsc};
 

@@ -1,4 +1,4 @@
-//! Values with types.
+//! The typed (serde) API.
 
 use gossip_mesh::ErrorKind;
 use gossip_mesh::testing::Network;

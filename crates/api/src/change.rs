@@ -1,4 +1,4 @@
-//! Changes of typed values as JSON, for commands, the agent's API and export files.
+//! The JSON form of changes to CRDT values, used by the CLI, the HTTP API and export files.
 
 use std::collections::BTreeMap;
 use std::str;

@@ -1,4 +1,4 @@
-//! Hexadecimal digits, two for each byte, for bytes that JSON cannot hold as text.
+//! Hex encoding for bytes that JSON cannot represent as text.
 
 /// Encodes bytes.
 pub fn write(bytes: &[u8]) -> String {

@@ -60,7 +60,7 @@ async fn with_cards(client: &Client) -> Result<Present, Failure> {
     Present::of(client).await
 }
 
-/// Finds an invite by its id, its text or its file. A mistake must not pass for a closed invite.
+/// Finds an invite by its id, text or file. A mistyped id must not appear to have been revoked successfully.
 fn find_invite(present: &Present, admin: &Admin, named: &str, force: bool) -> Result<InviteId, Failure> {
     if let Ok(id) = named.parse() {
         if !present.view.invites().contains_key(&id) && !force {

@@ -1,4 +1,4 @@
-//! The commands of a cluster's admin. They sign in this process, so no agent reads the admin's file.
+//! Access control commands for the cluster's admin. Signing happens in this process, so no agent reads the admin key.
 
 mod apply;
 mod change;
@@ -79,7 +79,7 @@ pub(crate) async fn invite(admin: &Path, args: &InviteArgs, socket: Option<PathB
     Ok(invite)
 }
 
-/// Tells the id of a new invite. Nobody keeps a record of it until it is used.
+/// Prints the id of a new invite, because it is not recorded anywhere until the invite is used.
 fn with_note(invite: impl Into<Invite>) -> Invite {
     let invite = invite.into();
     if let Some(ticket) = &invite.ticket {

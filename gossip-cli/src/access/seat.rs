@@ -1,4 +1,4 @@
-//! The seats of expelled members. An expulsion never depends on the committee.
+//! Checks whether expelling members would cost the committee its quorum. Expulsion itself never needs the committee.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -12,7 +12,7 @@ use crate::mesh_error::parse_address;
 const HINT: &str = "write IP or IP:PORT, such as 127.0.0.1:7946 or [::1]:7946; an interface or a full host name of this \
                     machine can replace the IP";
 
-/// Checks the form of a text, which may be empty. Names are left open, because the file may be for another machine.
+/// Validates the syntax of an optional address. Names are not resolved, because the file may be for another machine.
 pub(super) fn check(text: &str, flag: &str) -> Result<(), Failure> {
     if text.is_empty() || name_and_port(text, 0).is_some() {
         return Ok(());
@@ -47,7 +47,7 @@ pub(super) fn interface(text: &str) -> Option<&str> {
     name_and_port(text, 0).map(|(name, _)| name).filter(|name| !addresses_of(name).is_empty())
 }
 
-/// Returns the present address for as long as the interface has it, or has no other one of its family.
+/// Returns `present`, unless the interface has lost it and has another usable address of the same family.
 pub(super) fn follow(interface: &str, present: IpAddr) -> IpAddr {
     let usable =
         addresses_of(interface).into_iter().filter(|ip| ip.is_ipv4() == present.is_ipv4() && !is_link_local(*ip));
@@ -66,8 +66,8 @@ fn is_link_local(ip: IpAddr) -> bool {
     }
 }
 
-/// Tells an interface that comes late from a mistyped word. A service of systemd gets the benefit of the doubt, because
-/// its unit never starts it again after wrong input.
+/// Distinguishes an interface that does not exist yet from a typo. Under systemd any name passes, because the unit does
+/// not restart the agent after an input error.
 fn may_be_interface(name: &str) -> bool {
     let is_numbered = name.starts_with(char::is_alphabetic) && name.contains(char::is_numeric);
     is_numbered || Path::new("/sys/class/net").join(name).exists() || std::env::var_os("NOTIFY_SOCKET").is_some()

@@ -19,7 +19,7 @@ pub(super) async fn report(committee: Committee, feed: Feed) {
     let mut logged = log_grave(committee.troubles(), &[]);
     while changes.next().await {
         logged = log_grave(committee.troubles(), &logged);
-        // Decisions on which this agent only catches up are no news.
+        // Do not emit events for old decisions while this agent is catching up.
         let is_following = committee.is_following();
         committee.inspect(|layer, node| {
             reporter.mode(layer.mode(node));
@@ -31,7 +31,7 @@ pub(super) async fn report(committee: Committee, feed: Feed) {
     }
 }
 
-/// Logs the new troubles that an operator must not miss, and returns all of them.
+/// Logs new critical problems, and returns all current critical problems.
 fn log_grave(mut troubles: Vec<Trouble>, logged: &[Trouble]) -> Vec<Trouble> {
     troubles.retain(|it| matches!(it, Trouble::LogDamaged { .. } | Trouble::SecondCommittee { .. }));
     troubles.iter().filter(|it| !logged.contains(it)).for_each(|it| tracing::error!("{it}; see `gossip status`"));
@@ -68,7 +68,7 @@ impl Reporter {
         self.leaders = now;
     }
 
-    /// Reports each proposal that is new or has an outcome now. Those from before this agent followed are no news.
+    /// Emits an event for each new or newly decided proposal. The first call only records a baseline.
     fn decisions(&mut self, registry: &Registry) {
         let polls = || registry.polls.iter();
         let open = polls().filter(|(_, poll)| poll.outcome == Outcome::Open).map(|(id, _)| id).collect();

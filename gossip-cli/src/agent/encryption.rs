@@ -21,7 +21,7 @@ pub(super) fn check_data_dir(mesh: &Mesh, data_dir: Option<&Path>) {
 
     let outcome = match first_line {
         Some(Some(_)) if !was_encrypted => gossip_store::atomic::write(folder, MARK, b""),
-        // The line `unsealed` on top is the way to end encryption.
+        // Putting `unsealed` first in the keyring disables encryption deliberately.
         Some(None) if was_encrypted => std::fs::remove_file(&mark),
         _ => Ok(()),
     };

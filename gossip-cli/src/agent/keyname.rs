@@ -1,4 +1,4 @@
-//! Keys as people write them: `key` is shared, `@name/key` is a member's own.
+//! Parses and formats key names: `key` is a shared key, and `@name/key` is an *own key*, which only `name` can write.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! JSON lines in which the API and the handlers get events.
+//! Formats events as JSON lines for API streams and event handlers.
 
 use gossip_api::current::{Event, EventKind, Json as _, KeyChange, Message};
 use gossip_core::broadcast::MessageId;

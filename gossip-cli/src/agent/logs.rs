@@ -1,4 +1,4 @@
-//! Logs go to standard error. Standard output is for answers.
+//! Logging setup. Logs go to standard error, because standard output is reserved for command output.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};

@@ -117,7 +117,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
         }
     };
     drop(reload_requests);
-    // Only a second signal cuts the drain short. A system that shuts down sends its first one whatever has begun.
+    // Only a second signal aborts the drain, because a system shutdown sends one even if a drain is under way.
     let second_signal = async {
         if !is_signalled {
             let name = signals.recv().await;

@@ -1,4 +1,4 @@
-//! Notices the end of the process that started the agent.
+//! Detects when the agent's parent process exits.
 
 use std::io;
 use std::time::Duration;
@@ -12,8 +12,8 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Waits until the parent has ended. Without `watch` it waits for ever.
 ///
-/// There are two signs, because each misses a case. A pipe at standard input stays open in the parent's forks. The id
-/// of the parent does not change if it runs another program, or if it ended before this call.
+/// Two checks are needed, because each misses a case. A pipe on standard input stays open in the parent's forks. The
+/// parent PID does not change if the parent calls `exec`, or exited before this call.
 pub(super) fn ended(watch: bool) -> impl Future<Output = ()> {
     let parent = getppid();
     let (closed, has_closed) = oneshot::channel();

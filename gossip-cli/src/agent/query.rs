@@ -1,4 +1,4 @@
-//! Answers queries by the commands of `--on-query`.
+//! Responds to queries by running the `--on-query` commands.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The questions of queries that programs have not answered yet.
+//! Tracks incoming queries that are awaiting a reply from an API client.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

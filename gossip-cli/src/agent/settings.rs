@@ -103,8 +103,8 @@ pub(crate) fn check(file: &File) -> Result<(), Failure> {
     Settings::checked(file.clone(), Vec::new())?.check_profile("unnamed")
 }
 
-/// Returns the settings of a valid file at which a start would fail here, each as its key and the reason. They are no
-/// errors, because the file may be for another machine, or for other options. `has_contacts` tells of those beside it.
+/// Returns the key and reason for each valid setting that would prevent startup here. These are not errors, because the
+/// file may be for another machine or other options. `has_contacts` is set if contacts come from outside the file.
 pub(crate) fn obstacles(file: &File, has_contacts: bool) -> Vec<(&'static str, String)> {
     let agent = &file.agent;
     let mut found = Vec::new();

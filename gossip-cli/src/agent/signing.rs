@@ -1,4 +1,4 @@
-//! The key pair and the members file in effect. Only the members file can change without a restart.
+//! The active key pair and members file (the allowlist). Only the members file can change without a restart.
 
 use gossip_core::{KeyPair, Roster};
 use gossip_mesh::Mesh;
@@ -24,7 +24,7 @@ impl Signing {
 
         if !accepts(&new.roster, &self.key) {
             if accepts(&new.roster, &new.key) {
-                // The other members have not shown their new certificates either, so each would put out all others.
+                // The others have not presented their new certificates either, so all members would reject each other.
                 left.push(Change::of_file("members"));
                 return;
             }

@@ -1,4 +1,4 @@
-//! The latest answers of other members about their workers. All clients share them, which bounds the traffic.
+//! Caches the worker load reported by other members. All clients share the cache, which bounds network traffic.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

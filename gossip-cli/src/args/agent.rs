@@ -1,3 +1,5 @@
+//! Arguments of `gossip agent`.
+
 use std::path::PathBuf;
 use std::time::Duration;
 

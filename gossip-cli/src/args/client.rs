@@ -1,3 +1,5 @@
+//! The subcommands that talk to an agent, and the arguments of the membership, pub/sub, event and MCP commands.
+
 use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,3 +1,5 @@
+//! Arguments of `gossip invite` and the access control commands.
+
 use std::path::PathBuf;
 use std::time::Duration;
 

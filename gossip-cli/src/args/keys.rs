@@ -1,3 +1,5 @@
+//! Arguments of the key-value store commands.
+
 use std::path::PathBuf;
 use std::time::Duration;
 

@@ -1,3 +1,5 @@
+//! Arguments of the commands that generate shell completions and manual pages.
+
 use std::path::PathBuf;
 
 use clap::Args;

@@ -1,3 +1,5 @@
+//! Arguments of `gossip top`.
+
 use std::time::Duration;
 
 use clap::Args;

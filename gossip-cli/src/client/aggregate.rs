@@ -153,7 +153,7 @@ fn shown(value: Option<f64>) -> String {
     value.and_then(serde_json::Number::from_f64).map_or_else(|| "-".into(), |number| number.to_string())
 }
 
-/// A number with `digits` digits after the first one that counts.
+/// Rounds to `digits + 1` significant digits.
 fn rounded(number: f64, digits: usize) -> f64 {
     format!("{number:.digits$e}").parse().unwrap_or(number)
 }

@@ -1,4 +1,4 @@
-//! Typed requests, and their answers.
+//! Typed requests to the agent, and their responses.
 
 use std::collections::VecDeque;
 use std::marker::PhantomData;

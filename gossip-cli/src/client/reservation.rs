@@ -1,4 +1,4 @@
-//! A single task for a model or a person: its reservation, its time limit, and the report of its end.
+//! Reserves a single task for a model or a person, enforces its timeout, and reports its outcome.
 
 use std::collections::HashSet;
 use std::time::Duration;

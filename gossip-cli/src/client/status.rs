@@ -12,7 +12,7 @@ use super::reply::text;
 use crate::exit::Failure;
 use crate::output::{self, printable};
 
-/// Kinds of problems with which there may be members that this agent does not hear.
+/// Problem kinds that suggest this agent may be cut off from some members.
 const APART: [&str; 5] = ["joining", "contact", "keyring", "isolated", "no_relay"];
 
 pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! Process groups. Each command leads one.
+//! Signals and monitors process groups. Each supervised command leads its own group.
 
 use std::time::Duration;
 

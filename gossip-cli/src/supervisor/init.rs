@@ -1,5 +1,5 @@
-//! Process 1 of a container gets no signal that it does not handle, and has to reap all orphans. So process 1 does only
-//! that, and runs the command line again as its child.
+//! A minimal init for containers. PID 1 receives only the signals that it handles, and must reap orphans. As PID 1,
+//! this process therefore reruns its command line as a child, and only forwards signals and reaps processes.
 
 use std::io;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};

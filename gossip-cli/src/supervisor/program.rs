@@ -30,7 +30,7 @@ pub(crate) fn check_program(program: &OsStr) -> io::Result<()> {
     argument.map_or(Ok(()), |name| find(name).map(drop).map_err(|error| missing(name, error)))
 }
 
-/// Whether an error of a start lies in the program, and not in its arguments or in a passing shortage.
+/// Whether a spawn error is caused by the program itself, rather than its arguments or a transient resource shortage.
 pub(crate) fn is_unusable(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied | ErrorKind::NotADirectory)
         || Errno::from_io_error(error) == Some(Errno::NOEXEC)

@@ -1,4 +1,4 @@
-//! Turns text that is no event of `tracing` into records of a JSON log: the output of commands, and the last error.
+//! Converts text that bypasses `tracing` (command output and the final error) into JSON log records.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 

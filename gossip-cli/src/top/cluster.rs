@@ -1,4 +1,4 @@
-//! The cluster as the agent sees it, read anew for each look.
+//! The agent's view of the cluster, which `gossip top` fetches on every refresh.
 
 use std::collections::HashMap;
 

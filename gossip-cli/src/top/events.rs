@@ -1,4 +1,4 @@
-//! The recent events. Writes and messages are kept apart, so that they never push out the crash of a member.
+//! Recent events for `gossip top`. Writes and messages have a separate list, so they never evict a member failure.
 
 use std::collections::VecDeque;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! `gossip top`: the cluster live in the terminal, or one look as text or JSON.
+//! `gossip top`: a live terminal dashboard of the cluster, or a single snapshot as text or JSON.
 
 mod cluster;
 mod events;
@@ -32,9 +32,9 @@ use screen::View;
 const PAGE: usize = 10;
 /// Time after which the screen says that the agent does not answer.
 const SILENCE: Duration = Duration::from_secs(5);
-/// Maximum time for which the screen stands still to subscribe to events. The next look tries again.
+/// Maximum time that subscribing to events may block the UI. The next refresh retries.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time for which events are collected before they are drawn. A drawing for each would fall behind a flood.
+/// Interval over which events are batched before a redraw. Redrawing per event would not keep up with bursts.
 const FRAME: Duration = Duration::from_millis(100);
 
 /// Shows the cluster until the user quits.
@@ -59,7 +59,7 @@ pub(crate) async fn run(args: TopArgs, socket: Option<PathBuf>, json: bool) -> R
 /// One look at the cluster, or the reason why there is none.
 type Look = Result<(Cluster, Rates), Failure>;
 
-/// Looks at the cluster again and again, beside the screen, so that a slow answer does not delay a key.
+/// Polls the cluster in the background, so that a slow response does not delay keyboard input.
 async fn look_again(client: Client, interval: Duration, to: mpsc::Sender<Look>) {
     let mut rates = Rates::default();
     loop {

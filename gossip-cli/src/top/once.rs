@@ -1,4 +1,4 @@
-//! One look at the cluster, as text or JSON.
+//! Prints a single snapshot of the cluster, as text or JSON.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Draws the screen. Colours are those of the terminal, and none of them is needed to read it.
+//! Renders `gossip top`. It uses the terminal's palette, and remains readable without colour.
 
 use std::time::Instant;
 

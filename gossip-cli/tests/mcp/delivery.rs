@@ -1,4 +1,4 @@
-//! No message and no task is taken before the model has it, and answers are true, bounded and marked.
+//! Messages and tasks are consumed only once the model has them, and responses are accurate, bounded and labelled.
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};

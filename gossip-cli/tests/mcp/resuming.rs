@@ -1,4 +1,4 @@
-//! A model finds its work again, and gets answers that it can act on.
+//! A model that has lost its context can resume its work, and gets actionable responses.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::net::{UnixListener, UnixStream};

@@ -1,4 +1,4 @@
-//! A model is a lasting worker, and one tool tells it of whatever comes.
+//! A model stays registered as a worker, and the `wait` tool reports every kind of event to it.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! A worker of version 0.1.1 beside tasks with needs, and beside opinions.
+//! Task routing with a 0.1.1 worker, in a cluster that uses worker requirements and trust ratings.
 
 use std::process::Stdio;
 

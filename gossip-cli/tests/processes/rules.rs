@@ -1,4 +1,4 @@
-//! The rules for the end of a command, for signals, for process 1 and for the log.
+//! Process supervision: command termination, signals, running as PID 1, and logging.
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, PipeReader, PipeWriter, Write as _};

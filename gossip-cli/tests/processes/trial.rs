@@ -1,4 +1,4 @@
-//! Runs a script under each user of the supervisor.
+//! A harness that runs a script through each feature that uses the process supervisor.
 
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};

@@ -1,4 +1,4 @@
-//! Agreed keys with a prefix and a type.
+//! A typed view of the agreed (linearizable) keys under a prefix.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;

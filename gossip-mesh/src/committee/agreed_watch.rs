@@ -1,4 +1,5 @@
-//! Watches agreed keys. Decisions name the keys to look at, and the committee's state has their values.
+//! Watches agreed (linearizable) keys. Committee decisions identify the changed keys, and their values are read from
+//! the replicated state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, Weak};

@@ -1,4 +1,4 @@
-//! Founds the committee, and changes its members.
+//! Bootstraps the committee and changes its membership.
 
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ impl<P: Address> Mesh<P> {
             for name in &names {
                 ids.push(self.members().wait_for(name).await?.id);
             }
-            // A member that has refused keys founds nothing, but another member may be making the same call.
+            // A member with an incomplete replica cannot bootstrap, but another member may be making the same call.
             let has_all_keys = committee.until(|_, node| !node.has_refused_keys());
             self.shared.runtime.timeout(COMMITTEE_TIMEOUT, has_all_keys).await.transpose()?;
             // The members may have brought the news of a committee, whose seats must stay.
@@ -106,7 +106,7 @@ impl<P: Address> Committee<P> {
         self.check_faults(faults)?;
         self.shared.services.with(Services::cancel_resize);
         self.call_with_timeout(timeout, self.force_members(members, faults)).await?;
-        // Without a wish there is nothing to delete in most cases, which is no error.
+        // Without a target size this deletes a key that usually does not exist, which is not an error.
         self.decide(&Growth::command(growth), timeout).await?;
         self.shared.runtime.timeout(timeout, self.seated(members)).await.ok_or_else(unseated)?.map_err(to_mesh_error)
     }
@@ -159,7 +159,7 @@ impl<P: Address> Committee<P> {
         })?
     }
 
-    /// Refuses a list that would end the majority. It asks the seats, because the member table shows a crash late.
+    /// Rejects a member list that would lose the quorum. Queries the seats directly, because failure detection lags.
     async fn check_majority(&self, members: &[NodeId], timeout: Duration) -> Result<()> {
         let keeps_all_seats = self.inspect(|layer, _| layer.seats().iter().all(|id| members.contains(id)));
         if keeps_all_seats || members.is_empty() || self.mode() != Mode::Normal {

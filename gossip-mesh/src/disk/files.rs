@@ -1,4 +1,4 @@
-//! The data directory as the member's disk. All calls block.
+//! Reads and writes the member's files in the data directory. All calls block.
 
 use std::cell::Cell;
 use std::collections::HashSet;
@@ -171,7 +171,7 @@ impl Files {
 #[derive(Debug)]
 pub(crate) struct SeenFile {
     folder: PathBuf,
-    /// Those of the last generation. None if there was none, or it was always alone.
+    /// Message ids received before the restart. `None` if there was no previous run, or it never saw another member.
     before: Option<HashSet<MessageId>>,
     /// Opened when this member first sees another live one.
     file: Option<Seen>,

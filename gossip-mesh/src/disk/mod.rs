@@ -1,4 +1,4 @@
-//! The data directory, and the writers that wait for it.
+//! Holds the data directory, and notifies callers when their writes are durable.
 
 #[cfg_attr(all(any(unix, windows), feature = "data-dir"), path = "files.rs")]
 #[cfg_attr(not(all(any(unix, windows), feature = "data-dir")), path = "no_files.rs")]

@@ -1,4 +1,4 @@
-//! Takes the place of `files.rs` where there is no data directory. Its types have no values.
+//! A stub that replaces `files.rs` in builds without data directory support. Its types are uninhabited.
 
 use std::path::Path;
 

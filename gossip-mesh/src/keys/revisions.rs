@@ -8,7 +8,7 @@ use hashbrown::HashTable;
 
 /// Maximum number of changes read under one lock of the node.
 const PAGE: usize = 512;
-/// Number of replaced entries that are never worth a compaction.
+/// Compaction is skipped while at most this many entries are superseded.
 const MIN_REPLACED: usize = 64;
 
 /// The next changes for a reader.

@@ -1,4 +1,4 @@
-//! The readers that wait for a change of a key, by their prefix. A change costs nothing for the readers of other keys.
+//! Indexes waiting key watchers by prefix, so that a change costs nothing for watchers of other keys.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -1,4 +1,4 @@
-//! Watches the keys of a map. The log names the keys to look at, and the store has their values.
+//! Watches the keys of a map. The change log identifies the changed keys, and their values are read from the store.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

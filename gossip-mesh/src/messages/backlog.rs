@@ -1,5 +1,5 @@
-//! Holds messages for a reader that wants the history. Just after this member has joined, the others' history arrives
-//! in any order. Until it is complete, messages wait here. Then they are reported with the oldest first.
+//! Orders messages for a subscriber that requested history. After a join, past messages arrive in any order, so they
+//! are buffered until the history is complete, and then delivered oldest first.
 
 use std::collections::HashSet;
 use std::time::Duration;

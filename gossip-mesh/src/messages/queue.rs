@@ -35,8 +35,8 @@ pub(super) struct Subscriber {
     /// `None` marks a gap.
     sender: mpsc::UnboundedSender<Option<StoredMessage>>,
     account: Arc<Mutex<Account>>,
-    /// The size of a full queue. From half of it the senders on other members slow down. For an awaited reader, the
-    /// messages in flight may take another half.
+    /// Queue capacity. Remote publishers get backpressure once it is half full. While they wait for this reader,
+    /// in-flight messages may exceed the capacity by half.
     max_bytes: usize,
 }
 

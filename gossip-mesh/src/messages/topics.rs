@@ -81,8 +81,8 @@ impl State {
     }
 }
 
-/// Returns the worst arrears of event subscribers. They count as no unread messages, because other members cannot
-/// shorten a queue of own messages.
+/// Returns the worst lag among event subscribers. `unread` is zeroed, because slowing down other members cannot shorten
+/// a queue of locally published messages.
 fn take_own_arrears(now: Instant, event_subscribers: &[(EventFilter, Subscriber)]) -> Arrears {
     let mut arrears = take_arrears(now, event_subscribers.iter().map(|(_, subscriber)| subscriber));
     arrears.unread = 0;

@@ -1,4 +1,4 @@
-//! Reachability tests. Every member takes part in those of others by itself.
+//! Reachability tests. Every member automatically takes part in tests started by others.
 
 use std::time::Duration;
 

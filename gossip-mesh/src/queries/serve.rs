@@ -1,4 +1,4 @@
-//! Runs the handlers of questions.
+//! Runs the handlers for incoming requests and queries.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! The end of a run, for handlers that cannot be stopped. A thread that outlasts its run keeps the slot, so the worker
-//! offers one slot less meanwhile.
+//! Tracks task handlers that cannot be cancelled. If a handler's thread outlives its attempt, it keeps its slot, which
+//! reduces the worker's concurrency until it returns.
 
 use std::sync::{Arc, Mutex};
 

@@ -1,4 +1,4 @@
-//! Parts of a result, while its task runs.
+//! Streams partial results while a task is running.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! The numbers of a member's tasks, by skill.
+//! A member's task counts by skill (task type).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Verdicts on results, scores of members, and the owners of keys.
+//! Ratings of task results, trust scores of members, and the assignment of routing keys to members.
 
 use std::cmp::Reverse;
 

@@ -1,4 +1,4 @@
-//! A look at all tasks of a member, which cannot change them.
+//! A read-only view of a member's tasks.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

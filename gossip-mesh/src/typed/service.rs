@@ -1,4 +1,4 @@
-//! Requests with types.
+//! Typed requests and responses.
 
 use std::borrow::Borrow;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Topics with a type.
+//! Typed pub/sub topics.
 
 use std::borrow::Borrow;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The places of copies, and the wait for them.
+//! Placement of task replicas, and waiting for replication.
 
 use gossip_core::Config;
 use gossip_core::reserved::port;

@@ -1,4 +1,4 @@
-//! Large results push out neither idempotency keys nor small tasks.
+//! Large results evict neither idempotency keys nor small tasks.
 
 use std::time::Duration;
 

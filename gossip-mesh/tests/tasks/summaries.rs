@@ -1,4 +1,4 @@
-//! The numbers of tasks by skill, and the workloads of other members.
+//! Task counts by skill (task type), and the workloads of other members.
 
 use gossip_mesh::tasks::Submission;
 use gossip_mesh::testing::Network;

@@ -85,7 +85,7 @@ def worker(skill: Any = None, /, *, slots: int = 1, max_load: int | None = None,
 
 
 def declaration_of(function: object) -> Declaration | None:
-    # A plain `getattr` would wake the lazy objects of a module.
+    # A plain `getattr` would trigger evaluation of a module's lazy objects.
     found = inspect.getattr_static(function, _DECLARATION, None)
     return found if isinstance(found, Declaration) else None
 

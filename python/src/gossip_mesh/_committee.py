@@ -119,7 +119,7 @@ class Committee(Session):
             try:
                 yield token
             except BaseException as error:  # noqa: BLE001
-                # The block's own OSError must not pass for one of the connection.
+                # An OSError raised by the caller's block must not be mistaken for a connection error.
                 failure = error
             is_inside = False
         # From Python 3.11 on, a task knows whether somebody else has cancelled it too.

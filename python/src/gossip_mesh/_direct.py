@@ -88,6 +88,6 @@ def _lines(answer: bytes) -> list[Json]:
         return []
     if b"chunked" not in head:
         return [json.loads(body)] if _is_complete(answer) else []
-    # Sizes and chunks take turns. The agent's JSON has no carriage return.
+    # Chunk sizes and chunk data alternate. The agent's JSON contains no carriage returns.
     lines = b"".join(body.split(b"\r\n")[1::2]).split(b"\n")[:-1]
     return [json.loads(line) for line in lines if line]

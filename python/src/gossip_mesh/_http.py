@@ -24,7 +24,7 @@ log = logging.getLogger("gossip_mesh")
 
 # The agent closes a connection after 30 s without a request.
 MAX_IDLE_SECONDS = 20
-# The calls of one route share a few connections, and so many are kept open. Slow calls get further ones.
+# Connections shared by the calls to one route, and the idle pool size. Slow calls get additional connections.
 _QUICK_CALLS = 4
 _MAX_CALLS = 32
 _SLOW_SECONDS = 0.05
@@ -186,7 +186,7 @@ class Client:
             transport, _ = await self.loop.create_connection(lambda: protocol, url.hostname or "", url.port or 7980)
         else:
             transport, _ = await self.loop.create_unix_connection(lambda: protocol, self.address)
-            # asyncio takes a full backlog for a connection.
+            # asyncio reports a successful connection when the listen backlog is full.
             if transport.get_extra_info("peername") is None:
                 transport.abort()
                 raise BlockingIOError(errno.EAGAIN, "too many connections wait to be accepted")
@@ -207,7 +207,7 @@ class Client:
     async def _exchange(self, route: str, fields: Json, *, waits_for_room: bool = True) -> AsyncIterator[Connection]:
         """Repeats a request only if it has had no effect. Raises `Interrupted` if the connection breaks later."""
         request = self.encode(route, fields)
-        # An input may be large, and its answer may take long.
+        # Free the input now, because it may be large and the response may be slow.
         fields.clear()
         started = time.monotonic()
         pause = 0.002

@@ -142,7 +142,7 @@ def _read_scalar(kind: type, node: Any) -> Any:
     scalar = SCALARS[kind]
     if isinstance(node, Marked) and node.mark == scalar.mark:
         return _construct(kind, scalar.read, node.value)
-    # Other languages send no marks. Bytes need one, since any word could pass for base64.
+    # Other languages send no type marks. Bytes require one, because ordinary text can be valid base64.
     if isinstance(node, str | int | float) and kind is not bytes:
         return _construct(kind, scalar.read, node)
     raise _mismatch(kind, node)
@@ -249,7 +249,7 @@ def _read_union(kind: object, choices: list[Reader], node: Any) -> Any:
         raise InvalidInput(f"expected {kind}: {'; '.join(errors)}")
 
     if len(fitting) > 1:
-        # The value that was sent is one that is written in the same way, or else one that has all its fields.
+        # Prefer a candidate that serialises to the received form, then one that loses no fields.
         same = [it for it in fitting if _is_written_as(it.value, node)]
         fitting = same or [it for it in fitting if not it.losses] or fitting
         # Programs for 0.1.4 rely on this last resort.

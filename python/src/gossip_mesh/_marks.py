@@ -29,7 +29,7 @@ class Mark(IntEnum):
     TUPLE = 1
     # An instance of a class that only an annotation can name.
     OBJECT = 2
-    # These two stand at the value of a key that is no text: a number, a truth value or None; or anything else.
+    # These two mark the value of a non-string dict key: JSON_KEY for a number, bool or None, and OTHER_KEY otherwise.
     JSON_KEY = 3
     OTHER_KEY = 4
     DATETIME = 5

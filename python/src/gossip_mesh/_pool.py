@@ -29,7 +29,7 @@ class Pool:
         self.is_stopping = False
         # The agent's id of the pool. It is None with an agent up to 0.1.3, where each worker has a seat.
         self.id: str | None = None
-        # It is clear while the agent may not know some of the runs.
+        # Cleared while the agent may be unaware of some runs.
         self.is_current = asyncio.Event()
         self._outlives_agent = outlives_agent
         self._workers: dict[int, Worker] = {}

@@ -55,7 +55,7 @@ class Retirement:
             await asyncio.sleep(_CHECK_SECONDS)
         Stage.WORN.report(self._lifeline)
 
-        # Without jobs it ends at once, which makes room for a successor.
+        # A process without jobs exits immediately, which frees capacity for its replacement.
         while not self.has_successor and any(it.unfinished(None) for it in self._able_to_finish(workers)):
             await asyncio.sleep(_CHECK_SECONDS)
         await asyncio.gather(*(it.retire() for it in workers))

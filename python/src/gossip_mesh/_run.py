@@ -24,7 +24,7 @@ from .errors import Error, Fail, InvalidInput, Retry
 
 job_log = logging.getLogger("gossip_mesh.jobs")
 
-# The end of a traceback that is longer than this tells the most.
+# Longer tracebacks are truncated to their end, which is the most informative part.
 _MAX_TRACEBACK = 8000
 
 
@@ -270,7 +270,7 @@ class Run:
 
     def _result(self, value: object) -> Json:
         signature = self._function.signature
-        # The reader of bytes takes any result as it is stored, so only this side can see the mistake.
+        # A caller that expects bytes accepts any stored result, so only the worker can detect a wrong type.
         if signature.result_kind is bytes and not isinstance(value, bytes | bytearray | memoryview | str):
             misfit = f"{signature.name} should return bytes, but returned {type(value).__name__}"
             if value is None or not signature.tolerance:

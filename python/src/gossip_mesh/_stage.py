@@ -15,7 +15,7 @@ class Stage(enum.Enum):
     OFFERING = b"o"
     READY = b"r"
     FAILED = b"f"
-    # It asks for a successor.
+    # The process asks to be replaced.
     WORN = b"w"
 
     def report(self, lifeline: socket.socket) -> None:

@@ -12,7 +12,7 @@ from ._ticket import Ticket
 from .errors import Error
 
 _CHECK_SECONDS = 5.0
-# A task that waits for its delay, or for its next try, has no fault.
+# A task that is waiting for its delay or retry backoff is not stalled.
 _PAUSE = re.compile(r"starts (again )?in \d")
 
 

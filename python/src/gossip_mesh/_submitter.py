@@ -18,7 +18,8 @@ from .errors import AgentUnreachable, Busy, Error, InvalidInput, NotFound, TaskF
 
 # The first waits have connections of their own, which saves them a request. All others share one stream.
 _MAX_STREAMS = 2
-# Further connections for an agent without that stream. Its socket takes 1024, and a TCP port 64. The rest is polled.
+# Extra connections for agents without the shared stream. A Unix socket allows 1024 waiting requests, and a TCP port 64.
+# Any remaining tasks are polled.
 _FALLBACK_STREAMS = 32
 _FALLBACK_TCP_STREAMS = 8
 _POLLS_A_SECOND = 500
@@ -146,7 +147,7 @@ class Submitter:
                 with contextlib.suppress(Interrupted):
                     await self._exchange(tickets, is_awaited, waits)
                 if any(map(is_due, tickets)):
-                    # An overloaded agent refuses the tasks of a request that waits, but takes those of others.
+                    # An overloaded agent rejects submissions that wait for results, but accepts those that do not.
                     waits = waits and any(it.id for it in tickets)
                     await asyncio.sleep(0.1)
                     await self._prepare_repeat(tickets)

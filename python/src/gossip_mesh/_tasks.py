@@ -26,7 +26,7 @@ A = TypeVar("A")
 T = TypeVar("T")
 Skill = Skills | Callable[..., Any] | Call[Any]
 
-# A `map` over a slow iterable lets the loop run so often.
+# Interval at which `map` yields to the event loop while consuming a slow iterable.
 _TURN_SECONDS = 0.02
 
 

@@ -47,7 +47,7 @@ class Ticket:
         request = self.fields | to_field("data", self._data)
         given = self.fields.get("idempotency_key")
         request["idempotency_key"] = self._key if given is None else given
-        # The agent takes a new key of that form for a generated one, unless it is marked as repeated.
+        # The agent assumes that a new key of 24 hex digits was generated, unless it is marked as repeated.
         if self.was_sent or (given is not None and (has_past or re.fullmatch("[0-9a-fA-F]{24}", str(given)))):
             request["repeated"] = True
         return request

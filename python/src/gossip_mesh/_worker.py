@@ -19,7 +19,7 @@ from .errors import InvalidInput
 _IN_FLIGHT_SECONDS = 0.05
 # Time for a stopped run to return before its slot is withheld.
 _STOP_SECONDS = 0.1
-# The agent fills the slot of a cancelled task at once. That task waits so long for the slot, and then runs without one.
+# The agent reassigns a cancelled task's slot immediately. The new task waits this long for it, then runs without one.
 _SLOT_SECONDS = 5
 
 _all: "weakref.WeakSet[Worker]" = weakref.WeakSet()
@@ -173,7 +173,7 @@ class Worker:
 
     def _time_out(self, run: Run) -> None:
         async def end() -> None:
-            # The slot goes first, or the next try would get it.
+            # Withhold the slot first, or the retry would be assigned to it.
             await self._withhold_slot(run)
             self._end(run, {"error": f"TimeoutError: the run took longer than its timeout of {run.timeout:g} s"})
 
@@ -218,6 +218,6 @@ class Worker:
         if not run.is_awaited:
             return
         if error := end.get("error"):
-            # Nobody may wait for the task.
+            # Log the failure, because there may be no caller waiting for the task.
             log.warning("task %s of %s has failed in try %d: %s", task.id, ",".join(self.skills), task.attempt, error)
         self._pool.results.report(run, end, self._settle)

@@ -1,4 +1,4 @@
-//! The names under which version 0.1.3 has released grown types.
+//! Deprecated aliases under which version 0.1.3 exported the types that `grown!` extends.
 
 use super::codec::{Encoded, Invalid};
 use super::routes::{Request, released};
@@ -15,7 +15,7 @@ pub type RunEnd = latest::EndTask;
 #[deprecated(note = "use `gossip_api::current::EndTasks`")]
 pub type RunEnds = latest::EndTasks;
 
-/// Lets grown requests take the released trait, with the released answers.
+/// Implements the released `Request` trait, with its original response types, for extended requests.
 macro_rules! released_requests {
     ($($name:ident),*) => {$(
         impl released::Request for latest::$name {

@@ -1,4 +1,4 @@
-//! Requests as query strings and bodies, and answers as JSON.
+//! Encodes and decodes requests (as query strings or bodies) and responses (as JSON).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Macros that declare the kinds of types, so that all types of one kind follow the same rules.
+//! Macros that declare request and response types, so that all types of one kind follow the same rules.
 //!
 //! The comment on a request describes its operation: the first paragraph is the summary.
 

@@ -1,6 +1,7 @@
-//! Further options of requests that version 0.1.4 has released in `current` as exhaustive structs.
+//! Additional options for requests that version 0.1.4 released in `current` as exhaustive structs.
 //!
-//! Programs may write those as literals, so they keep their form. The agent and OpenAPI use the types of this file.
+//! Adding fields to those structs would break struct literals in user code. The agent and the OpenAPI document use the
+//! types in this file instead.
 
 use super::codec::{Encoded, Input, Invalid, Lines, Pairs, Text};
 use super::lifetime;

@@ -1,4 +1,4 @@
-//! All requests and answers, each in its latest form. A name in a list shadows the released type of that name.
+//! The latest version of every request and response. Explicit re-exports shadow the released types of the same name.
 
 pub use super::types::agent::grown::{Error, Health};
 pub use super::types::committee::grown::{AgreedKeys, Decisions, Locks, SetCommittee};

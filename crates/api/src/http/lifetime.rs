@@ -1,4 +1,4 @@
-//! The JSON of a key's lifetime. The released structs have only `expires_ms`, so a constant there stands for a run.
+//! The JSON form of a key's TTL. Released structs have only `expires_ms`, so a sentinel value marks ephemeral keys.
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

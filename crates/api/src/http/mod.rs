@@ -1,4 +1,4 @@
-//! Requests and answers: their types, their routes, and the document that describes them.
+//! The HTTP API: request and response types, routes and the OpenAPI document.
 
 #![allow(deprecated, reason = "the released names are declared here")]
 

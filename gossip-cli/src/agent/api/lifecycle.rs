@@ -1,4 +1,4 @@
-//! The probes, a reload and a stop, and requests that come before the member is ready.
+//! Handles liveness and readiness probes, reload and shutdown, and delays requests that arrive during startup.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! One stream for all workers of a process.
+//! Worker pools, which multiplex all workers of a client process over one stream.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The names of the open streams of results, and their shared limit.
+//! The registry of open task result streams, and their shared task limit.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

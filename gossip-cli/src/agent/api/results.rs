@@ -26,7 +26,7 @@ use crate::{digits, task};
 const MAX_ID_LEN: usize = 128;
 /// Maximum number of lines that are queued for one reader.
 const MAX_QUEUED: usize = 256;
-/// Minimum time between two repeated questions of one stream to other members.
+/// Minimum interval between one stream's repeated requests to other members.
 const QUESTION_GAP: Duration = Duration::from_millis(2);
 
 /// A line, and the result that belongs into it.
@@ -163,7 +163,7 @@ impl Source {
                 return Ok(());
             }
 
-            // Only the origin of a task has news of it.
+            // Only the member that submitted a task is notified of changes, so others must poll.
             if is_elsewhere || id.origin.id != self.mesh.id() {
                 sleep(REFRESH).await;
                 let _turn = self.question_turn.acquire().await;

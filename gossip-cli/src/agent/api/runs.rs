@@ -1,4 +1,4 @@
-//! The requests of a worker about the tasks that run here.
+//! Handlers through which a local worker accepts a task and reports its progress and result.
 
 use gossip_api::current::{Accepted, AddPart, EndTask, EndTasks, Ended, Ends, Progress, ReportProgress, Streamed};
 use gossip_mesh::tasks::{Retry, Run, RunError};
@@ -91,7 +91,7 @@ async fn apply(state: &State, ends: &[End]) -> Vec<Result<bool, ApiError>> {
     let known = ends.iter().zip(&ids).filter_map(|(end, id)| {
         let run = Run { id: (*id)?, attempt: None };
         if let Some(retry) = end.retry {
-            // The end itself tells of a run that is over.
+            // If the run is already over, `end_all` reports that below.
             _ = state.tasks.set_retry(run, retry);
         }
         Some((run, end.result.as_deref().map_err(String::as_str)))

@@ -28,7 +28,7 @@ use crate::agent::workloads::WorkloadCache;
 use crate::exit::Failure;
 use crate::mesh_error;
 
-/// A client's wish for a reload. It takes the outcome.
+/// A client's reload request, as the channel on which to send the result.
 type ReloadRequest = oneshot::Sender<Result<Reloaded, Failure>>;
 
 /// The state that requests read and change.

@@ -46,7 +46,7 @@ struct Answer {
 pub(super) async fn submit(state: &State, place: &Place, request: SubmitTasks) -> Result<Stream<BatchEvent>, ApiError> {
     let count = checked_count(request.tasks.len())?;
     let mut all = Vec::with_capacity(count);
-    // An overload refuses each task, as a full queue does. Released clients wait for room after such lines.
+    // Under overload, reject each task as a full queue would, because released clients then wait for capacity.
     let mut invalid = request.wait.then(|| place.admit(Class::Wait, &state.http)).and_then(Result::err);
     let admitted = if invalid.is_none() { request.tasks } else { Vec::new() };
     for body in admitted {

@@ -21,7 +21,7 @@ const LIMIT: u64 = 1000;
 pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError> {
     let can = request.can.as_deref().map(skill).transpose()?;
     let limit = usize::try_from(request.limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX);
-    // Only a worker knows whether it is busy or rests.
+    // Only the worker knows whether it is busy or backing off.
     let needs_workloads = limit > 0 && state.tasks.inspect(|view| view.tasks().waiting() > 0);
     let workloads = if needs_workloads { state.workloads.get(&state.mesh).await } else { Arc::default() };
 

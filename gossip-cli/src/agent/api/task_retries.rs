@@ -1,4 +1,4 @@
-//! Submits a task again that was not done. Each task gets one retry, so the request is safe to repeat.
+//! Resubmits an unsuccessful task. Each task gets one retry, so the request is safe to repeat.
 
 use std::collections::BTreeSet;
 

@@ -75,7 +75,7 @@ pub(super) fn submission_of(state: &State, body: SubmitTask) -> Result<Submissio
     Ok(task)
 }
 
-/// Checks a time for which a task does not start. A longer one is most likely a date, or has the wrong unit.
+/// Validates a task delay. An excessive value is most likely a timestamp, or in the wrong unit.
 pub(super) fn pause(field: &str, millis: u64) -> Result<Duration, ApiError> {
     let pause = Duration::from_millis(millis);
     if pause > Submission::MAX_DELAY {
@@ -384,7 +384,7 @@ pub(super) fn not_found(queue: &Queue, id: TaskId) -> ApiError {
 /// The error for a task whose result was dropped.
 pub(super) fn result_gone(id: TaskId, receipt: &gossip_tasks::Record) -> ApiError {
     let message = format!("{id} has ended as {}, but its result is gone", crate::agent::tasks::state(receipt));
-    // Clients submit a task again if it is not found. With a key of their caller they would do so for ever.
+    // Clients resubmit a task that is not found. With a user-supplied idempotency key, they would loop forever.
     let error = if receipt.is_bound_by_key() { ApiError::failed(message) } else { ApiError::not_found(message) };
     error.hint("it was dropped for lack of memory: take large results sooner, or raise tasks.max_bytes")
 }

@@ -1,4 +1,4 @@
-//! Verdicts, scores, and the owners of keys.
+//! Handlers for rating task results, reading trust scores, and finding the members that own a routing key.
 
 use gossip_api::current::{self as api, GetOwners, GetTrust, Owner, Owners, RateTask, Rated, TrustScore, TrustScores};
 use gossip_core::NodeId;

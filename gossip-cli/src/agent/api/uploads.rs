@@ -1,4 +1,4 @@
-//! Long requests with inputs, results or snapshots. They are read one at a time, so that many clients cannot fill the memory.
+//! Bounds the memory used by large uploads. Task inputs, results and snapshots are each read one at a time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const LONG: usize = 1 << 20;
 /// Maximum time that a submission waits for its turn.
 const PATIENCE: Duration = Duration::from_secs(40);
 
-/// Results have a turn of their own, because inputs may wait for the room that results make.
+/// Results have a separate lock, because an input may be waiting for memory that a result will free.
 #[derive(Default)]
 pub(super) struct Uploads {
     inputs: Mutex<()>,

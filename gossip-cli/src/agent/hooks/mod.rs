@@ -58,7 +58,7 @@ pub(super) struct Hooks {
 }
 
 impl Hooks {
-    /// Whether handlers wait for events that only agents get which follow the committee.
+    /// Whether any handler wants events that the agent receives only if it follows the committee.
     pub(super) fn need_committee(&self) -> bool {
         let kinds = EventKind::ALL.iter().filter(|kind| kind.is_of_committee());
         kinds.into_iter().any(|kind| self.want(*kind))

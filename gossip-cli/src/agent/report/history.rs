@@ -1,4 +1,4 @@
-//! Sums samples of the agent up by the hour. It has no I/O and no clock.
+//! Aggregates the agent's samples into hourly buckets for `gossip report`. It uses no I/O and no clock.
 
 use gossip_api::current::{Counters, Period, Report};
 
@@ -35,7 +35,7 @@ impl History {
 
     pub(super) fn add(&mut self, mut sample: Sample) {
         let now = sample.unix_ms;
-        // Hours that lie ahead are those of a clock that was wrong.
+        // Also drop future hours, which were recorded while the clock was wrong.
         self.hours.retain(|hour| hour.from_ms <= now && now - hour.from_ms < DAY_MS + HOUR_MS);
         self.problems.keep_last(now, DAY_MS);
         let is_troubled = !sample.problems.is_empty();

@@ -1,4 +1,4 @@
-//! Follows each problem from its beginning to its end, and keeps its description at its worst.
+//! Tracks when each health problem starts and ends, and keeps its description at peak severity.
 
 use std::collections::BTreeMap;
 
@@ -91,7 +91,7 @@ impl Problems {
         self.ended.retain(|problem| problem.to_ms <= now && now - problem.to_ms < time_ms);
     }
 
-    /// Ends, prolongs and begins problems. Returns the number of new ones.
+    /// Closes, extends and opens problems to match a sample. Returns the number of new ones.
     pub(super) fn follow(&mut self, now: u64, mut present: Vec<Sighting>) -> u64 {
         // Several problems may have one kind. Those with an unchanged text find their sighting first.
         let unchanged: Vec<Option<Sighting>> = self

@@ -1,4 +1,4 @@
-//! A claim to a lock or a role at the agent: waits for it, and names the cause if it fails.
+//! Requests a lock or leadership through the agent, waits for it to be granted, and explains failures.
 
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::output::{self, printable};
 
 /// Time that the committee has for a claim that does not wait for others.
 const ONCE: Duration = Duration::from_secs(10);
-/// Time after which a claim without an answer is mentioned, and which an agent may need beyond a time limit.
+/// Delay before an unanswered claim is reported to the user. Also the agent's grace period beyond a timeout.
 const SLOW: Duration = Duration::from_secs(3);
 /// The time limit of a claim without one: agents of version 0.1.1 would choose ten seconds.
 const FOR_EVER: Duration = Duration::from_secs(100 * 365 * 86_400);
@@ -108,7 +108,7 @@ impl Wish<'_> {
                 let mut claim = self.claim(limit.map(|limit| limit.saturating_sub(began.elapsed())), true).await?;
                 match self.wait_in_line(&mut claim, &mut holder).await? {
                     Some((token, valid)) => return Ok((claim, token, valid)),
-                    // The agent has missed its lease, and the claim its place. It lines up again.
+                    // The agent's lease expired and the claim lost its position, so queue again.
                     None => sleep(SLOW / 10).await,
                 }
             }

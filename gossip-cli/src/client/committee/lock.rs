@@ -19,7 +19,7 @@ use crate::supervisor::{self, Command, GRACE, Signal, Signals};
 const LOOK: Duration = Duration::from_millis(100);
 /// Time that a holder which was stopped has for reading the renewals that came meanwhile.
 const CATCH_UP: Duration = Duration::from_secs(1);
-/// Time to stop that is left of a lease once it is no longer valid. One more second is left for SIGKILL.
+/// Time that a command gets to stop after the lock's reported validity ends. The lease leaves 1 s more for SIGKILL.
 const TO_STOP: Duration = Duration::from_secs(2);
 
 /// Runs a command while this agent holds a lock. Ends the process with the exit code of the command.

@@ -1,4 +1,4 @@
-//! The form of all answers: bounded, and with a warning about the text of other members.
+//! Formats tool responses: limits their size, and adds a warning about text supplied by other members.
 //!
 //! Some clients give the model only the structured part of an answer, others only its text. So both parts have everything.
 

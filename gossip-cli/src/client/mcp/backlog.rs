@@ -1,4 +1,4 @@
-//! Events that the agent does not keep, and that wait here for a call of the model.
+//! Buffers events that the agent does not store, until the model fetches them with a tool call.
 
 use std::collections::VecDeque;
 

@@ -1,8 +1,8 @@
-//! The calls in flight, and the messages and tasks that their answers hand to the model.
+//! Tracks in-flight tool calls, and the messages and tasks that their responses deliver to the model.
 //!
-//! A tool only reserves a message or a task, and leaves a *commit*: a future that takes it for good. The commit runs
-//! once the answer is written. If the call is cancelled or the client is gone, the commit is dropped. That closes its
-//! connection to the agent, which then gives the message or task to the next reader.
+//! A tool only reserves a message or task, and registers a *commit*: a future that consumes it once the response has
+//! been written. If the call is cancelled or the client disconnects, the commit is dropped. That closes its connection
+//! to the agent, which then redelivers the message or task to the next reader.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,7 +16,8 @@ use crate::task::{self, Work};
 
 /// Maximum time that a tool waits, in seconds. Clients usually give up after 60.
 pub(super) const MAX_WAIT: u64 = 50;
-/// Delay of a commit, unless another call comes first. A cancellation may cross the answer, which the client then drops.
+/// Delay before a commit, unless another call arrives first. A cancellation may race with the response, in which case
+/// the client discards the response.
 const CROSSING: Duration = Duration::from_millis(250);
 /// Maximum time that a tool goes on waiting after the end of the input.
 const LAST_WAIT: Duration = Duration::from_millis(500);

@@ -25,7 +25,7 @@ use crate::exit::Failure;
 
 /// Number of seats of a committee that a tool founds. It begins with the members that are there, and grows.
 const SEATS: u64 = 3;
-/// Time for the news of a committee that was just founded elsewhere. The request below would change its size.
+/// Time to learn of a committee that was just bootstrapped elsewhere, which a second bootstrap request would resize.
 const FOUNDING_DELAY: Duration = Duration::from_secs(1);
 /// Maximum time for the founding, in milliseconds. A member that is alone waits 8 s for others.
 const FOUNDING_TIMEOUT_MS: u64 = 20_000;
@@ -82,8 +82,8 @@ impl Mesh {
 }
 
 impl Mesh {
-    /// Founds a committee if the cluster has none, and if nothing says that one is hidden or about to come. Only a
-    /// session with its own member does: the seats of a lasting cluster are its operator's choice.
+    /// Bootstraps a committee if there is no sign of an existing or pending one. Only a session with its own member
+    /// does this, because the operator chooses the seats of a long-lived cluster.
     async fn ensure_committee(&self) -> Result<(), Failure> {
         let is_missing = async || Ok::<_, Failure>(self.request(&GetCommittee).await?.mode == Mode::None);
         if !is_missing().await? {
@@ -117,7 +117,7 @@ impl Mesh {
             .hint("`health` shows more; call again later"))
     }
 
-    /// Clients come and go all day, and often together. So they get seats only if no member has a data directory.
+    /// MCP sessions exit often, and frequently together, so they get seats only if no member has a data directory.
     async fn committee_size(&self) -> Result<u64, Failure> {
         let members = self.request(&ListMembers::default()).await?.typed.members;
         let lasting = members.iter().filter(|member| member.has_data_dir == Some(true)).count();

@@ -1,4 +1,4 @@
-//! The agent's hints, put into words for a model that has tools and no shell.
+//! Rewrites the agent's error hints to refer to MCP tools instead of shell commands.
 
 /// Commands and options, and the tools and arguments that do the same.
 const COUNTERPARTS: [(&str, &str); 17] = [

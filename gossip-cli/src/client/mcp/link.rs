@@ -1,4 +1,4 @@
-//! The way from a session to its gossip agent.
+//! Connects an MCP session to its gossip agent.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The session's own member: an agent in a child process, which ends with this one.
+//! Runs a dedicated member for an MCP session, as a child agent that exits with this process.
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -24,7 +24,8 @@ pub(super) const TAG: &str = "mcp=true";
 /// Maximum time in which the agent hands its work over and leaves.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Whether the session starts a member. The variable alone may be meant for the local agent, so that one comes first.
+/// Whether the session starts its own member. `GOSSIP_INVITE` alone may be meant for the local agent, so an existing
+/// agent takes precedence in that case.
 pub(super) fn is_wanted(args: &McpArgs, socket: Option<&Path>) -> bool {
     let has_agent = || socket.is_some() || socket::find(None).is_ok_and(|path| UnixStream::connect(path).is_ok());
     args.invite_file.is_some() || args.name.is_some() || !args.tag.is_empty() || has_variable() && !has_agent()

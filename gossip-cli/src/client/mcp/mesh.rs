@@ -1,4 +1,4 @@
-//! The state of a session.
+//! The state of an MCP session.
 
 use std::collections::HashMap;
 use std::path::PathBuf;

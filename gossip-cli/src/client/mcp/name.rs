@@ -1,5 +1,6 @@
-//! The name of a session's own member. Each window of a client starts a session with the same arguments, and of two members
-//! with one name the older would have to leave. So a further session on this machine gets the name with a number.
+//! Chooses a unique name for an MCP session's member. Every window of a client starts a session with the same
+//! arguments, and a name conflict would force the older member to leave. Additional sessions on this machine therefore
+//! get a numeric suffix.
 
 use std::fs::File;
 use std::path::Path;

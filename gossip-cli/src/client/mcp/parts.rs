@@ -1,4 +1,4 @@
-//! Inputs, results and messages that are too long for one answer.
+//! Paginates inputs, results and messages that are too long for one tool response.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! Follows the proposals that concern the model, and makes events for `wait` of them.
+//! Watches the committee proposals that concern the model, and turns them into events for the `wait` tool.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Once};
@@ -17,9 +17,9 @@ use super::link::{Link, RECONNECT};
 use crate::exit::{Code, Failure};
 use crate::task;
 
-/// Interval of the looks for a committee. The agent reports neither a founding, nor the proposals that come with it.
+/// Polling interval until a committee exists. The agent emits no events for a bootstrap or its initial proposals.
 const FOUNDING_CHECK: Duration = Duration::from_millis(250);
-/// Maximum time between two looks at the proposals, for those on which the agent has only caught up.
+/// Maximum interval between polls for proposals. The agent emits no events for those that it sees while catching up.
 const RECHECK: Duration = Duration::from_secs(5);
 
 pub(super) struct Proposals {

@@ -1,4 +1,4 @@
-//! Adds the facts that a model needs to the agent's reason why a task waits.
+//! Adds context for the model to the agent's explanation of why a task is still waiting.
 
 use std::collections::BTreeSet;
 

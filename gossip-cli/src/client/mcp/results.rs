@@ -1,4 +1,4 @@
-//! The results that the model has not read to their end. The cluster may forget their tasks first.
+//! Retains task results until the model has read them completely, because the cluster may evict the tasks first.
 
 use std::collections::BTreeMap;
 

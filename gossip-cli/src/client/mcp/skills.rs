@@ -1,4 +1,4 @@
-//! The skills of the model. The agent advertises them for the whole session, also while the model asks for no task.
+//! Advertises the model's skills (task types) for the whole session, even while it is not requesting a task.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ impl Skills {
         Self(names)
     }
 
-    /// Adds skills. Above the limit, those end that were not named for the longest time.
+    /// Adds skills, evicting the least recently named ones above the limit.
     pub(super) fn add(&self, named: &[String]) -> Result<(), Failure> {
         if named.len() > MAX_SKILLS {
             return Err(Failure::input(format!("a worker needs 1 to {MAX_SKILLS} skills")));

@@ -1,6 +1,7 @@
-//! Items that outlast the session of a named member: one file of JSON for each, below the user's state directory.
+//! Persists a named member's state across MCP sessions, as one JSON file per item in the user's state directory.
 //!
-//! A data directory would keep them too. But the cluster expects such a member back, and gives it seats and copies first.
+//! A data directory is unsuitable, because the cluster expects a member with one to return, and prefers it for
+//! committee seats and task replicas.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};

@@ -180,7 +180,7 @@ impl Mesh {
         Ok((note + &rest, json))
     }
 
-    /// The answer with a task, and with its result from an offset on. `wait` does not tell of an end that it shows.
+    /// Builds the response for a task, with its result from `offset`. `wait` does not repeat an outcome shown here.
     fn describe(&self, call: &RequestId, task: Reply<Task>, offset: usize) -> Outcome {
         let Reply { typed: task, json } = task;
         let warning = task.warning.map(|warning| format!(" Warning: {warning}.")).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The open tasks that the model has submitted. Each one is followed until its end becomes an event for `wait`.
+//! Tracks the tasks that the model has submitted, and reports their outcomes as events for the `wait` tool.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The tool that waits for whatever comes.
+//! The `wait` tool, which blocks until a message, a task or another event arrives.
 
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -20,7 +20,7 @@ use super::link::RECONNECT;
 use super::mesh::{Mesh, MissingResult};
 use crate::exit::{Code, Failure, Kind};
 
-/// Delay of the search for a task. A reservation that another event ends at once would decline a task for nothing.
+/// Delay before reserving a task. Otherwise a pending event could abort the reservation and decline a task needlessly.
 const HEAD_START: Duration = Duration::from_millis(50);
 
 /// The next step of a model, for each kind of event that asks for one.

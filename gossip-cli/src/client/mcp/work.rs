@@ -1,4 +1,4 @@
-//! The tools that do the work of other members.
+//! The tools with which the model acts as a task worker.
 
 use std::sync::Arc;
 use std::time::Duration;

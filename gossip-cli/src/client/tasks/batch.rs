@@ -1,4 +1,4 @@
-//! Command `submit --each-line`. However a batch ends, the user learns which lines are tasks, and their ids.
+//! Command `submit --each-line`. Even if interrupted, it reports which lines were submitted, and their task ids.
 
 use std::collections::BTreeSet;
 use std::path::Path;

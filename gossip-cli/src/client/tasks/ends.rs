@@ -1,4 +1,4 @@
-//! Tells the agent how tasks have ended. Those that end while a request is in flight share the next one.
+//! Reports task outcomes to the agent. Outcomes that arrive while a request is in flight are batched into the next.
 
 use std::sync::Arc;
 

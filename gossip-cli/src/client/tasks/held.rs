@@ -1,4 +1,5 @@
-//! The tasks of `gossip task take`, each in a file beside the default socket. A file counts while its holder locks it.
+//! Records each task held by `gossip task take` in a file next to the default socket. A file is valid only while the
+//! process that holds the task keeps it locked.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufReader, ErrorKind, Write as _};

@@ -1,4 +1,4 @@
-//! Delays the end by a signal, so that a command can name its open tasks.
+//! Defers termination by a signal, so that a command can first list its unfinished tasks.
 
 use std::time::Duration;
 

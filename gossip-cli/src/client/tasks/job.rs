@@ -1,4 +1,4 @@
-//! Turns a task into a run of the worker's command, and the run's end into a result.
+//! Runs the worker's command for a task, and converts its exit status and output into a result.
 
 use std::io;
 use std::path::Path;

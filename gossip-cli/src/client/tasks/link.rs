@@ -1,4 +1,4 @@
-//! The connection to the agent of a command that waits for tasks. It outlasts a restart of the agent.
+//! The agent connection for commands that wait for tasks. It reconnects if the agent restarts.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -71,7 +71,7 @@ impl Link {
                         }
                     }
                 }
-                // An agent that has just started may not know the task yet, so every refusal may pass.
+                // An agent that has just started may not know the task yet, so any rejection may be transient.
                 Err(failure) => failure,
             };
             if is_result_gone(&failure) {

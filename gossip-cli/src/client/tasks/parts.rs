@@ -1,4 +1,4 @@
-//! Parts of a result: a worker passes them on, and a submitter prints them.
+//! Streaming of partial task results: sending them from a worker, and printing them at the submitter.
 
 use std::sync::Arc;
 
@@ -59,7 +59,7 @@ async fn add(reporter: &Reporter, part: &AddPart, length: usize) -> Result<usize
             _ => tokio::time::sleep(PAUSE).await,
         }
 
-        // A part must not arrive twice. The answer to an empty one shows whether it has arrived.
+        // Appending is not idempotent, so send an empty part to find out whether this one arrived.
         let empty = filled!(AddPart { task: part.task.clone(), attempt: part.attempt, data: None, data_hex: None });
         let streamed = reporter.call(&empty).await?;
         if streamed.length > length {

@@ -1,4 +1,4 @@
-//! Repeats the requests of a worker until the agent answers them.
+//! Retries a worker's requests until the agent responds.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;

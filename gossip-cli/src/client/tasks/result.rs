@@ -1,4 +1,4 @@
-//! The end of a task, and its output.
+//! Prints a finished task's output, or reports its failure.
 
 use gossip_api::current::{Task, TaskState};
 

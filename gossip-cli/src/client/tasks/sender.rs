@@ -1,4 +1,4 @@
-//! Submits tasks. One whose answer is lost is submitted again with the same idempotency key.
+//! Submits tasks, and retries with the same idempotency key if a response is lost.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};

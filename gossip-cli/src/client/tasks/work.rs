@@ -1,4 +1,4 @@
-//! Command `work`: runs tasks by a command of this machine.
+//! Command `work`: runs a local command for each task.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ const RETRY: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Time for tasks to arrive that the agent has handed out just before the slots were closed.
 const IN_FLIGHT: Duration = Duration::from_millis(50);
-/// Number of tasks after which a worker gives up whose shell has never found its command.
+/// The worker exits after this many tasks if the shell failed to find or start the command for all of them.
 const NOT_FOUND: usize = 3;
 /// Open files of a running command: three pipes, its process, and a connection to the agent.
 const FILES_PER_SLOT: u64 = 5;
@@ -187,7 +187,7 @@ impl<'a> Session<'a> {
                 Some(_) = self.requests.join_next() => {}
                 signal = signals.recv() => self.signal(signal),
                 () = sleep_until(give_up.unwrap_or_else(Instant::now)), if give_up.is_some() => {
-                    // An agent that turns reports away does not hang. A further signal ends that wait.
+                    // An agent that rejects reports is still responsive, so keep waiting until another signal arrives.
                     if self.phase != Phase::Draining || !self.reporter.take_has_repeated() {
                         return STDERR.line("warning: the agent does not answer: tasks whose results it lacks will run again");
                     }
@@ -255,7 +255,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Asks the agent for no more tasks. After a signal the stop is planned, so the runs that it cuts short use no try.
+    /// Tells the agent to stop assigning tasks. After a signal, interrupted runs do not count as attempts.
     fn close_slots(&self) -> impl Future<Output = ()> + use<> {
         let reporter = Arc::clone(&self.reporter);
         let stopping = self.is_ending && self.failure.is_none();

@@ -1,4 +1,4 @@
-//! Addresses as users write them: where to listen, and where others reach this member.
+//! Parses user-supplied bind and advertise addresses.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! Contacts as users write them. They are checked immediately, and resolved whenever they are needed.
+//! User-supplied contacts (seed nodes). They are validated immediately, and resolved on each use.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

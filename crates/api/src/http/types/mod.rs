@@ -1,4 +1,4 @@
-//! The types of all requests and answers, by topic.
+//! All request and response types, grouped by topic.
 
 mod access;
 pub(super) mod agent;

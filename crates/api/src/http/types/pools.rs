@@ -1,4 +1,4 @@
-//! A *pool* is the workers of one process. They share one stream, and a limit on their runs.
+//! Worker pools. A *pool* groups the workers of one process, which share one stream and one concurrency limit.
 
 use super::workers::Run;
 

@@ -1,4 +1,4 @@
-//! Trust in workers, and the owners of keys.
+//! Trust scores of workers, and the assignment of routing keys to members.
 
 parameters! {
     /// Show the trust of this agent in workers, from 0 to 1.

@@ -1,4 +1,4 @@
-//! Keys that only the committee writes.
+//! Handlers for agreed (linearizable) keys, which are written through the committee.
 
 use gossip_api::current::{self as api, AgreedKeys, AgreedWrite, DeleteAgreed, GetAgreed, ListAgreed, SetAgreed};
 use gossip_committee::registry::{Agreed, Command, Condition, Reply};

@@ -17,7 +17,7 @@ use crate::agent::api::names::name_of;
 use crate::agent::api::state::State;
 use crate::task;
 
-/// Shortest time between two looks at a waiter's lock: for a brief report, and for a full one.
+/// Minimum interval between checks of a contended lock, for brief and full reports respectively.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(250));
 /// Maximum number of lines that wait for a reader.
 const WAITING: usize = 16;
@@ -80,7 +80,7 @@ async fn report(
     deadline: Option<Instant>,
     to: Sender<ClaimLine>,
 ) {
-    // Candidates with a full report show each leader.
+    // Election candidates that want a full report must see every leader, so they are not throttled.
     let pause = match (brief, name.kind) {
         (true, _) => PAUSE.0,
         (false, Kind::Lock) => PAUSE.1,
@@ -91,7 +91,8 @@ async fn report(
     let (mut told, mut written) = (None, now());
     loop {
         let held = claim.state();
-        // A new holder is news for those that wait, and a longer lease for the holder. Others that come and go are not.
+        // Notify waiters of a new holder, and the holder of a lease renewal. Other waiters joining or leaving matter
+        // only if they change the queue position in a brief report.
         let news = Some(match held {
             Held::Waiting => (
                 held,
@@ -105,7 +106,7 @@ async fn report(
             // An agent that stops ends its claims first, and the changes right after.
             let closed = async { while changes.next().await {} };
             let stopping = held == Held::Ended && tokio::time::timeout(Duration::from_millis(50), closed).await.is_ok();
-            // The time is taken before the lease is read, so that a reader never counts on more than is left.
+            // Read the clock before the lease, so that the client never overestimates the remaining time.
             let before = std::mem::replace(&mut written, now());
             let since_ms = Some(millis(written.saturating_duration_since(before)));
             let line = match held {

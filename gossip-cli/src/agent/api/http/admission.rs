@@ -1,7 +1,8 @@
-//! The rules of overload: which requests get in, and which connection makes room for a new one. No I/O.
+//! Admission control: which requests to accept under overload, and which connection to evict for a new one. No I/O.
 //!
-//! Waits may use only a part of the connections, and urgent requests have a reserve. So waiting clients never shut out the
-//! workers and results that end their waits. The limits hold for each listener, and for the open files of all together.
+//! A *wait* is a request that holds its connection until an event occurs. Waits may use only some of the connections,
+//! and others are reserved for urgent requests, so waiting clients cannot lock out the workers and results that they
+//! are waiting for. Limits apply per listener, and to the file descriptors of all listeners combined.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,21 +11,21 @@ use gossip_api::current::{Operation, Route};
 
 use super::guard::Guard;
 
-/// Time for which a connection may be silent before it has to make room.
+/// How long a connection may stall while sending a request before it can be evicted.
 const REQUEST_GRACE: Duration = Duration::from_millis(250);
-/// The same for one that does not read its answer.
+/// How long a connection may stall while reading a response before it can be evicted.
 const ANSWER_GRACE: Duration = Duration::from_secs(2);
 
 /// The classes of requests, the least urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Class {
-    /// It holds its connection until something happens.
+    /// Holds its connection until an event occurs.
     Wait,
     /// The stream of a worker.
     Service,
-    /// It ends by itself.
+    /// An ordinary request, which completes without waiting for an event.
     Call,
-    /// It ends waits, or is for operators and probes.
+    /// Unblocks waiting requests, or serves operators and health probes.
     Urgent,
 }
 
@@ -52,7 +53,7 @@ impl Class {
             | Operation::Drain
             | Operation::DrainForGood
             | Operation::Reload => Self::Urgent,
-            // Its handler asks again if the body says `wait`.
+            // The handler requests admission again, as a wait, if the body sets `wait`.
             Operation::SubmitTasks => Self::Call,
             Operation::ListDecisions if query.contains("wait_ms=") => Self::Wait,
             _ if route.is_stream() => Self::Wait,
@@ -68,9 +69,9 @@ pub(super) enum Stage {
     /// The client keeps the connection for its next request.
     Idle,
     Serving(Class),
-    /// The agent waits for the client to read an answer that has an end.
+    /// The agent is waiting for the client to read a finite response.
     Sending,
-    /// The connection has to make room, and no further request of it is served.
+    /// The connection has been evicted, and serves no more requests.
     Evicted,
 }
 
@@ -80,7 +81,7 @@ struct Budget {
     max_waits: usize,
     /// Maximum number of waits and streams of workers together.
     max_streams: usize,
-    /// Further connections for calls, and as many again for urgent requests.
+    /// Extra connections reserved for calls. The same number is also reserved for urgent requests.
     reserve: usize,
     connections: usize,
     /// Requests that are being served, by class.
@@ -90,7 +91,7 @@ struct Budget {
 impl Budget {
     fn of_listener(listener: Guard) -> Self {
         let max_waits = listener.max_waits();
-        // However many clients wait, as many workers find room again after a restart.
+        // Leave capacity for as many workers as waiting clients, so that workers can reconnect after a restart.
         Self { max_waits, max_streams: 2 * max_waits, reserve: max_waits / 8, connections: 0, serving: [0; 4] }
     }
 
@@ -172,7 +173,7 @@ impl Admission {
         }
     }
 
-    /// Decides about a request that has arrived whole.
+    /// Admits or rejects a fully received request.
     pub(super) fn admit(&mut self, now: Instant, id: u64, class: Class) -> Result<(), Shortage> {
         let connection = self.connections.get(&id).filter(|it| it.stage != Stage::Evicted);
         let listener = connection.ok_or(Shortage::Connections)?.listener;
@@ -209,12 +210,12 @@ impl Admission {
         }
     }
 
-    /// Chooses the connection that makes room for a new one: the longest silent one, or else one that does not read.
+    /// Chooses a connection to evict: the one silent for longest, or else one that is not reading its response.
     pub(super) fn evict(&mut self, now: Instant, listener: Guard) -> Option<u64> {
         let [own, _] = self.budgets(listener);
         let needs_own = own.is_full();
         let stands_still = |connection: &Connection| match connection.stage {
-            // Otherwise clients that poll would keep all places.
+            // Otherwise polling clients would occupy every connection slot.
             Stage::Idle => true,
             Stage::Receiving => now >= connection.since + REQUEST_GRACE,
             Stage::Sending => now >= connection.since + ANSWER_GRACE,

@@ -1,4 +1,4 @@
-//! Answers of the API, and their bodies.
+//! HTTP responses and their bodies.
 
 use std::convert::Infallible;
 use std::pin::Pin;

@@ -1,7 +1,9 @@
-//! Half-closed connections (RFC 9112, section 9.6): a client that has sent its request may close its side, and still
-//! gets its answer. hyper either ignores that end, and then never notices that the reader of a stream has gone, or
-//! takes it for a broken connection. So the end is hidden from hyper while an answer other than a stream is in flight.
-//! The reader of the request's body learns of it here, because hyper would let it wait for the rest.
+//! Support for half-closed connections (RFC 9112, section 9.6): a client may close its write side after sending a
+//! request and still receive the response.
+//!
+//! hyper either ignores EOF, and then never notices that a stream's reader has disconnected, or treats it as a broken
+//! connection. We therefore hide EOF from hyper while a non-streaming response is in flight. This module reports EOF to
+//! the reader of the request body, which hyper would otherwise leave waiting.
 //!
 //! The same events tell the connection's [`Place`] whether the agent waits for the client.
 
@@ -18,7 +20,7 @@ use super::admission;
 use super::answer::AnswerBody;
 use super::room::Place;
 
-/// Maximum time without progress for a transfer that has a turn for which others wait.
+/// Inactivity timeout for a transfer that other transfers queue behind.
 pub(super) const STANDSTILL: Duration = Duration::from_secs(15);
 /// A read or a write of fewer bytes is no progress of a transfer.
 const MIN_PROGRESS: usize = 512;

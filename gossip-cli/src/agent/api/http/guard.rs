@@ -1,11 +1,11 @@
-//! Access rules of the listeners. File modes protect the Unix socket. The full port serves programs that have the
-//! token, if one is set. The read-only port serves a few routes to everybody. No port serves other sites' web pages.
+//! Access control for the listeners. File permissions protect the Unix socket. The full-access port requires the token,
+//! if one is set. The read-only port serves a few routes to anyone.
 //!
-//! A web page can make the browser send requests to ports of its machine. So TCP ports refuse requests with an
-//! `Origin`, which browsers add to whatever a page may write with. A write needs a header that a page can add only
-//! after asking, and that is never allowed here. On the loopback device the `Host` must not be a name other than
-//! `localhost`, since a page's own name may be made to lead here. Browsers fetch images and the like without an
-//! `Origin`. Newer ones mark such requests by `Sec-Fetch-Site`, and no browser at all may empty the inbox.
+//! TCP ports also guard against cross-site requests from web pages. They reject requests with an `Origin` header, which
+//! browsers add to all writes, and writes need a header that triggers a CORS preflight, which is never granted. To
+//! prevent DNS rebinding, the full-access port on loopback rejects `Host` names other than `localhost` unless a token
+//! is set. Browsers fetch images and similar resources without `Origin`. Newer ones mark those requests with
+//! `Sec-Fetch-Site`, and no browser may consume the inbox.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -29,7 +29,7 @@ const INVITE: &str = "/v1/invite";
 pub(crate) const CARD: &str = "/.well-known/agent-card.json";
 /// The paths of the read-only port. They change nothing, and show no keys, messages or tasks. All others are closed.
 const PUBLIC: [&str; 8] = ["/", "/metrics", "/v1/status", "/v1/info", "/v1/members", "/v1/rtt", "/openapi.json", CARD];
-/// The paths of the probes. They tell only the phase, so both ports serve them without a token.
+/// The paths of the health probes. They reveal only the lifecycle phase, so both ports serve them without a token.
 const PROBES: [&str; 2] = ["/livez", "/readyz"];
 /// The header that marks a write without a JSON body. Its value does not matter.
 const MARK: HeaderName = HeaderName::from_static("x-gossip-request");
@@ -221,8 +221,8 @@ impl Guard {
         if self == Self::Owner { 2 << 30 } else { self.max_body() }
     }
 
-    /// Time for which a client may read nothing of its answer, which takes memory until it is read. At a socket it
-    /// may pause until another client needs its place.
+    /// Write timeout for clients that stop reading, since an unread response occupies memory. Unix socket clients have
+    /// none, and may stall until they are evicted.
     pub(crate) fn patience(self) -> Option<Duration> {
         (!self.is_socket()).then_some(Duration::from_secs(60))
     }
@@ -242,7 +242,7 @@ impl Guard {
             (!reads || !PUBLIC.contains(&path)).then_some(Refusal::ReadOnly)
         } else if token.is_some_and(|token| !token.is_in(&head.headers)) {
             Some(Refusal::Token)
-        // A page under another name does not have the token. A proxy in front of the card may pass on its own name.
+        // A token already defeats DNS rebinding. The agent card is exempt because a proxy may forward its own `Host`.
         } else if self == Self::Loopback && token.is_none() && path != CARD && !is_meant_for_here(head) {
             Some(Refusal::Host)
         } else if !reads && !is_marked(&head.headers) {

@@ -1,4 +1,4 @@
-//! The Unix socket. Only its owner can use it, and on request its group. It is removed at the end.
+//! The Unix socket listener. Only its owner, and optionally its group, can connect. The file is removed on shutdown.
 
 use std::fs;
 use std::io::{self, ErrorKind};

@@ -1,4 +1,4 @@
-//! The HTTP server: its listeners, their access rules, and the bodies of requests and answers.
+//! The HTTP server: listeners, access control, and request and response bodies.
 
 pub(super) mod admission;
 pub(super) mod answer;

@@ -1,4 +1,4 @@
-//! A connection that gives up on a client that does not read, and answers a client that has closed its own side.
+//! A connection wrapper that times out stalled writes and supports half-closed connections.
 
 use std::io;
 use std::pin::Pin;

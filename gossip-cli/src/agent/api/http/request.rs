@@ -14,9 +14,9 @@ use crate::{digits, task};
 
 /// Maximum time that a body may take to arrive.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// A body of more than so many times the limit is refused without being read.
+/// A body that exceeds the limit by more than this factor is rejected without being drained.
 const SKIPPED: usize = 128;
-/// Number of bytes after which the announced length is reserved.
+/// Bytes that must arrive before memory is allocated for the whole `Content-Length`.
 const TRUSTED: usize = 1 << 20;
 
 /// The body of a request, before it is read.
@@ -35,7 +35,7 @@ impl Body {
         Self { incoming, max, is_wrong: |_| false, max_pause: Duration::MAX, exchange: Arc::clone(exchange) }
     }
 
-    /// Once `is_wrong` holds for the bytes so far, the rest is not kept. The parser then refuses that beginning.
+    /// Discards the rest of the body once `is_wrong` matches the bytes so far. The parser then rejects that prefix.
     pub(crate) fn cut_if(self, is_wrong: fn(&[u8]) -> bool) -> Self {
         Self { is_wrong, ..self }
     }
@@ -45,7 +45,7 @@ impl Body {
         usize::try_from(self.incoming.size_hint().exact()?).ok().filter(|len| *len <= self.max)
     }
 
-    /// Gives up on a client that stands still, because this request has a turn for which others wait.
+    /// Applies the short inactivity timeout, because other requests queue behind this one.
     pub(crate) fn hurry(&mut self) {
         self.max_pause = STANDSTILL;
     }
@@ -101,7 +101,7 @@ impl Body {
             len += data.len();
             kept.take_if(|_| len > self.max);
             if let Some(bytes) = kept.as_mut().filter(|bytes| !(self.is_wrong)(bytes)) {
-                // An announcement alone takes little memory.
+                // A large `Content-Length` alone must not cause a large allocation.
                 let expected = if len > TRUSTED { least } else { least.min(TRUSTED) };
                 bytes.try_reserve(expected.max(len) - bytes.len()).map_err(unreadable)?;
                 bytes.extend_from_slice(&data);

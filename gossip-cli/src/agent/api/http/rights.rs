@@ -1,4 +1,4 @@
-//! The rights of the socket for applications. It refuses to show the cluster's key, and to change members, seats or the agent.
+//! Restricts the application socket: its clients cannot read the cluster key or change members, seats or the agent.
 
 use gossip_api::current::Route;
 use gossip_member::{is_internal_agreed, is_internal_key};

@@ -15,7 +15,7 @@ use super::guard::{Access, Guard, Refusal};
 use crate::agent::api::error::ApiError;
 use crate::exit::Failure;
 
-/// Interval at which a full listener looks for a connection that stands still.
+/// Interval at which a full listener looks for a stalled connection to evict.
 const RETRY: Duration = Duration::from_millis(50);
 
 /// The room for the connections of all listeners.
@@ -51,7 +51,7 @@ impl Room {
         Self { occupants: Mutex::new(occupants), vacated: Notify::new(), gauge: mesh.add_limit(limit) }
     }
 
-    /// Waits for a place. Further clients wait in the listener's backlog meanwhile.
+    /// Waits for a connection slot. Meanwhile, other clients queue in the listener's backlog.
     pub(super) async fn enter(self: &Arc<Self>, listener: Guard) -> Place {
         loop {
             if let Some(place) = self.try_enter(listener) {
@@ -61,7 +61,7 @@ impl Room {
         }
     }
 
-    /// Ends a connection that stands still, and waits a moment for any connection to end.
+    /// Evicts a stalled connection, and waits briefly for any connection to close.
     pub(super) async fn make_room(&self, listener: Guard) {
         let vacated = self.vacated.notified();
         let evicted = self.lock().admission.evict(Instant::now(), listener);

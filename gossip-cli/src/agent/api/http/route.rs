@@ -1,4 +1,4 @@
-//! Finds the route of a request, and turns its answer into a response.
+//! Routes a request, and converts the handler's result into an HTTP response.
 
 use std::sync::Arc;
 

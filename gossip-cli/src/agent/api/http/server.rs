@@ -35,7 +35,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const HEADER_PATIENCE: Duration = Duration::from_secs(30);
 /// Maximum time for the first request of a connection that takes a reserved place.
 const RESERVED_PATIENCE: Duration = Duration::from_secs(2);
-/// Maximum time for writing the reason to a connection that has to make room.
+/// Timeout for writing the 503 response to an evicted connection.
 const FAREWELL_PATIENCE: Duration = Duration::from_millis(20);
 
 /// A source of connections.
@@ -133,7 +133,7 @@ async fn serve(
 
     state.http.refuse_connection();
     if may_be_asking {
-        // A client whose request is on its way learns that it may send it again.
+        // Tell a client whose request is in flight that it can retry.
         let body = overloaded(Shortage::Connections).body().to_string();
         let head = "HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\nconnection: close";
         let answer = format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());

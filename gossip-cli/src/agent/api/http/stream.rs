@@ -1,4 +1,4 @@
-//! Answers that go on for as long as the client reads: one JSON object on each line.
+//! Streaming responses in newline-delimited JSON, which continue until the client disconnects.
 
 use std::future::Future;
 use std::marker::PhantomData;

@@ -1,4 +1,4 @@
-//! The API on TCP: the full port, which is on the loopback device unless the user allows more, and the read-only port.
+//! The API's TCP listeners: the full-access port, which is restricted to loopback by default, and the read-only port.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -16,7 +16,7 @@ use crate::agent::api::state::State;
 use crate::exit::Failure;
 use crate::task;
 
-/// Time after which a client is given up if its machine does not answer.
+/// Timeout for a client whose host has stopped responding.
 const VANISHED: Duration = Duration::from_secs(60);
 
 impl Port {

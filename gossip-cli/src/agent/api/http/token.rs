@@ -1,4 +1,4 @@
-//! The token of the full HTTP port.
+//! The authentication token of the full-access HTTP port.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Terms of a write: when the key expires, which version it must have, and who must acknowledge the write.
+//! Write options: the TTL, the expected version and the required acknowledgements.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Local writes. They are refused before anything changes if they could not be kept, and answered when on disk.
+//! Local key writes. A write that could not be persisted is rejected up front, and the response waits for the disk.
 
 use std::net::SocketAddr;
 

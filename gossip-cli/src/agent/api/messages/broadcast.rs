@@ -1,4 +1,4 @@
-//! Publishes broadcast messages for clients, and takes them back.
+//! Publishes and cancels broadcast messages.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Events that wait for a reader, and their text. Messages are many and may be long, so they are written without a JSON
-//! tree, and a long payload that needs no escapes is not copied.
+//! Queues and serialises events for a streaming client. For throughput, messages are written without an intermediate
+//! JSON tree, and large payloads that need no escaping are not copied.
 
 use std::collections::VecDeque;
 use std::io::Write as _;

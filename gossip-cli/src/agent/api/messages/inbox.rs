@@ -1,4 +1,4 @@
-//! The inbox. A reader either takes the messages out, or reserves them and acknowledges them later.
+//! The inbox of direct messages. A reader either consumes messages, or reserves them and acknowledges them later.
 
 use std::sync::Arc;
 use std::time::Duration;

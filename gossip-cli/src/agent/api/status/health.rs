@@ -1,4 +1,4 @@
-//! Shows whether everything is all right, and what to do if not.
+//! Reports the agent's health, with advice for each problem.
 
 use std::cmp::Reverse;
 use std::net::SocketAddr;

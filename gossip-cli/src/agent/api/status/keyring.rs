@@ -1,4 +1,4 @@
-//! Shows which members use which line of the keyring, and passes the keyring on as an invite.
+//! Reports which members use each key of the keyring, and exports the keyring as an invite.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The agent itself: its health, counters, keyring, card and page.
+//! Routes that describe the agent: health, metrics, keyring, A2A agent card and web dashboard.
 
 pub(super) mod card;
 pub(super) mod health;

@@ -1,7 +1,7 @@
-//! `/`: a page that shows the cluster live. It is one document without outside resources, and reads only this API.
+//! The live web dashboard at `/`. It is a single self-contained document that reads only this API.
 //!
-//! The page has no text from members when it is sent. Its script adds them as text, and the policy allows no other
-//! script, no other address and no frame around the page.
+//! The served HTML contains no member-supplied data; the script inserts that as plain text. The Content Security Policy
+//! forbids other scripts, other origins and framing.
 
 use hyper::header::HeaderValue;
 
