@@ -1,4 +1,4 @@
-//! Catalogues of keys and texts for `demo` and `import --sample`, one of them built in.
+//! Key-value data sets (*catalogues*) for `demo` and `import --sample`, including the built-in sample.
 
 use std::path::Path;
 

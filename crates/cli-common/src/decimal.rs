@@ -1,4 +1,4 @@
-//! The number before a unit. Integer arithmetic keeps `1.1s` exact.
+//! Parses the numeric part of durations and sizes, using integer arithmetic so that `1.1s` is exact.
 
 /// Whether a character belongs to a number.
 pub(crate) fn is_part(c: char) -> bool {

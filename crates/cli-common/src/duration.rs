@@ -27,12 +27,13 @@ pub fn parse_or_zero(text: &str) -> Result<Duration, String> {
     in_millis(text).ok_or_else(|| format!("write 0, or a number and {FORMS}"))
 }
 
-/// Rounds up, because requests count milliseconds.
+/// Parses a duration and rounds it up to whole milliseconds, the unit used in requests.
 fn in_millis(text: &str) -> Option<Duration> {
     parse_micros(text)?.div_ceil(1000).try_into().ok().map(Duration::from_millis)
 }
 
-/// Adds up numbers with falling units, in microseconds. It extends the library's forms by fractions and spellings.
+/// Parses terms with descending units, such as `1h 30m`, into microseconds. Extends the library's syntax with fractions
+/// and more unit spellings.
 pub fn parse_micros(text: &str) -> Option<u128> {
     let mut rest = text.trim();
     if let Some(micros) = gossip_core::config::parse_micros(rest) {

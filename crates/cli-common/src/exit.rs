@@ -23,9 +23,9 @@ pub enum Code {
     Unacknowledged = 4,
     /// The agent stopped because another live member has the same name.
     Namesake = 5,
-    /// The agent is busy, for example because too much waits to be sent. The same command will work a little later.
+    /// The agent is busy, for example because its send queue is full. Retry the command later.
     Busy = 6,
-    /// Nothing was written: the key is not as `--if-absent`, `--if-version` or `--pick` requires.
+    /// Nothing was written, because the precondition of `--if-absent`, `--if-version` or `--pick` failed.
     Changed = 7,
     /// Two members do not hold the same keys.
     Differs = 8,
@@ -52,7 +52,7 @@ impl Code {
     }
 }
 
-/// The kind of a failure, for programs. They must not rely on its text.
+/// A machine-readable failure category. Programs must use this rather than the message text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
     Failed,
@@ -70,7 +70,7 @@ pub enum Kind {
     UnknownRequest,
     /// The request has this parameter or field, which the agent does not know.
     UnknownField(String),
-    /// The task with this id was submitted, but lacks copies or is not on disk.
+    /// The task with this id was submitted, but is under-replicated or not on disk.
     TaskNotSafe(String),
     /// A contact is the agent itself, and no other one has answered.
     OwnAddress,
@@ -158,7 +158,7 @@ impl Failure {
         Self::of_code(code, redacted(code, message), None)
     }
 
-    /// A failure whose texts are free of keys already.
+    /// Creates a failure from a message and hint that are already redacted.
     pub const fn of_code(code: Code, message: String, hint: Option<String>) -> Self {
         Self { code, message, hint, kind: Kind::of_code(code) }
     }
@@ -253,7 +253,8 @@ impl Failure {
     }
 }
 
-/// Errors about bad input and a missing socket quote what the user gave. Others may quote the output of a command.
+/// Redacts secret keys. Errors about bad input or a missing socket quote user input, so anything resembling a key is
+/// hidden. Other errors may quote a command's output, so only quoted key files are redacted.
 fn redacted(code: Code, text: impl Display) -> String {
     let text = text.to_string();
     if matches!(code, Code::Input | Code::NoAgent) { redact::keys(&text) } else { redact::key_lines(&text) }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::exit::Failure;
 
-/// Number of bytes by which a file of the wrong kind is recognised.
+/// Number of leading bytes inspected to detect a file of the wrong type.
 const BEGINNING: u64 = 4096;
 
 /// An open file or pipe, and its name in messages.
@@ -43,7 +43,7 @@ impl Input {
     pub fn read_up_to(&mut self, max: u64, bytes: &mut Vec<u8>) -> Result<bool, Failure> {
         let room = max.saturating_sub(bytes.len() as u64);
         let read = self.reader.by_ref().take(room).read_to_end(bytes).and_then(|count| {
-            // A terminal reports its end only once.
+            // A terminal reports EOF only once.
             Ok((count as u64) < room || self.reader.fill_buf()?.is_empty())
         });
         Ok(read.map_err(|error| unreadable(&self.name, &error))? && bytes.len() as u64 <= max)
@@ -51,7 +51,7 @@ impl Input {
 
     /// Reads the whole input. `what` names its kind in the error for more than `max` bytes.
     ///
-    /// `is_wrong` sees the beginning first. If it returns true, only that beginning is read, for the parser to refuse.
+    /// `is_wrong` inspects the first bytes. If it returns true, only those are returned, for the parser to reject.
     pub fn read(&mut self, max: u64, what: &str, is_wrong: fn(&[u8]) -> bool) -> Result<Vec<u8>, Failure> {
         if self.remaining().is_some_and(|len| len > max) {
             return Err(too_large(&self.name, what, max));
@@ -76,7 +76,7 @@ pub fn too_large(name: &str, what: &str, max: u64) -> Failure {
 }
 
 /// Reports only permanent errors as bad input, because a supervisor does not restart the agent after bad input. Others,
-/// such as too many open files, may pass.
+/// such as too many open files, may be transient.
 pub(crate) fn unreadable(name: &str, error: &io::Error) -> Failure {
     use io::ErrorKind::{InvalidData, InvalidFilename, IsADirectory, NotADirectory, NotFound, PermissionDenied};
     let message = format!("cannot read {name}: {error}");

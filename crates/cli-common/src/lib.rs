@@ -1,4 +1,4 @@
-//! Code that the `gossip` binary shares with its demonstration: exit codes, output, and input files.
+//! Code shared by the `gossip` binary and the demo: exit codes, output and input files.
 //!
 //! This is not a public interface, so all of it is hidden. It may change in any version.
 

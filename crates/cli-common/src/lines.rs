@@ -1,12 +1,12 @@
-//! Lines of any bytes, up to a maximum length. They may end with LF, CRLF or CR.
+//! A binary-safe line reader with a length limit. Lines may end with LF, CRLF or CR.
 
 use std::io::{self, BufRead, BufReader, Read};
 
 use crate::exit::Failure;
 use crate::input::{Input, too_large, unreadable};
 
-/// The lines of an input without their ends, with their numbers from 1. Blank lines are left out, and so is a
-/// byte-order mark. An error ends the lines.
+/// An iterator over lines, without their terminators, and their 1-based line numbers. It skips blank lines and a
+/// byte-order mark, and stops after an error.
 pub struct Lines {
     bytes: io::Bytes<Box<dyn BufRead + Send>>,
     name: String,
@@ -65,7 +65,7 @@ impl Iterator for Lines {
 /// Removes a byte-order mark, and converts UTF-16 and UTF-32 to UTF-8. Also returns whether the input is empty.
 fn decoded(mut reader: impl BufRead + Send + 'static) -> io::Result<(Box<dyn BufRead + Send>, bool)> {
     let start = reader.fill_buf()?;
-    // Binary lines may begin like a mark, too. Wide text also has an ASCII character, such as its line end.
+    // Binary data can resemble a byte-order mark, so also require a wide ASCII character, such as a line ending.
     let has_ascii = |low: usize| {
         start.chunks_exact(2).any(|unit| unit[1 - low] == 0 && matches!(unit[low], b'\n' | b'\r' | b' '..=b'~'))
     };

@@ -1,4 +1,4 @@
-//! Standard output, with support for closed pipes, tables and text from other machines.
+//! Writes to standard output: handles broken pipes, formats tables and escapes untrusted text.
 
 use std::io::{self, ErrorKind, Write as _};
 
@@ -85,7 +85,7 @@ pub fn printable_bytes(bytes: &[u8]) -> String {
     })
 }
 
-/// Escapes control characters and invisible characters in JSON, in the way of JSON.
+/// Replaces control characters and invisible characters in JSON text with `\u` escapes.
 pub fn printable_json(json: &str) -> String {
     escaped(
         json,
@@ -118,7 +118,7 @@ fn is_shown(c: char) -> bool {
     std::str::from_utf8(&text[..=len]).is_ok_and(|text| text.escape_debug().count() == 2)
 }
 
-/// Writes a number with three digits and a prefix, such as `12.3k`.
+/// Formats a number with three digits and an SI prefix, such as `12.3k`.
 pub fn short(value: f64) -> String {
     let (scaled, prefix) = match value {
         _ if value >= 1e9 => (value / 1e9, "G"),

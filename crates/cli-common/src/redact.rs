@@ -1,8 +1,9 @@
-//! Removes secret keys from messages. Users give a key where its file is expected, and messages end up in logs.
+//! Redacts secret keys from messages. Users sometimes pass a key instead of its file's path, and the resulting error
+//! can end up in logs.
 
 /// First words of the lines of key files.
 const MARKS: [&str; 2] = ["gossip-key-1", "gossip-identity-1"];
-/// Length of the longest word that is no key. A key has 64 digits, a member's id 32, and a Git commit 40.
+/// Maximum length of a word that is never redacted. A key has 64 digits, a member id 32 and a Git commit hash 40.
 const MAX_PUBLIC: usize = 40;
 
 /// Hides the keys in quoted lines of key files. Other digits stay: they may be checksums in the output of a command.
@@ -31,7 +32,7 @@ fn hide(text: &str) -> String {
     out
 }
 
-/// A key that was cut short, or has a few typing errors, is still a secret.
+/// Returns whether a word resembles a key. A truncated or slightly mistyped key is still a secret.
 fn is_key(word: &str) -> bool {
     let count = |is: fn(&u8) -> bool| word.bytes().filter(is).count();
     let is_mixed = count(u8::is_ascii_digit) > 0 && count(u8::is_ascii_alphabetic) > 0;

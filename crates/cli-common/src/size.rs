@@ -1,4 +1,4 @@
-//! Numbers of bytes in options and in the configuration file: `4096`, `64MB`, `1.5 GiB`.
+//! Byte sizes in options and in the configuration file: `4096`, `64MB`, `1.5 GiB`.
 
 use crate::decimal;
 

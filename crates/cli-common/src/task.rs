@@ -18,7 +18,7 @@ fn start<T: Send + 'static>(work: Work<T>) -> JoinHandle<T> {
     tokio::spawn(work)
 }
 
-/// Runs a command to its end on a new runtime.
+/// Runs a command to completion on a new runtime.
 pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     // Boxed, so that tokio's code is compiled once for each result type, not once for each future.
     let work: Pin<Box<dyn Future<Output = _>>> = Box::pin(work);
@@ -27,7 +27,7 @@ pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, 
         .build()
         .map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?;
     let result = runtime.block_on(work);
-    // A name look-up cannot be cancelled, and must not delay the exit if the name server does not answer.
+    // DNS resolution cannot be cancelled, and an unresponsive name server must not delay the exit.
     runtime.shutdown_background();
     result
 }

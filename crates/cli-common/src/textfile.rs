@@ -10,7 +10,7 @@ pub fn read(file: &Path, max: u64, what: &str) -> Result<String, Failure> {
     read_from(Input::file(file)?, max, what)
 }
 
-/// The same for an open file or pipe.
+/// Like `read`, for an open file or pipe.
 pub fn read_from(mut input: Input, max: u64, what: &str) -> Result<String, Failure> {
     decode(input.read(max, what, is_binary)?, &input.name)
 }

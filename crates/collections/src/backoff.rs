@@ -2,13 +2,13 @@
 
 use core::time::Duration;
 
-/// Returns `first`, doubled for each of the tries before, but at most `max_doublings` times. It does not overflow.
+/// Returns `first` doubled once per previous attempt, at most `max_doublings` times. Saturates on overflow.
 pub fn backoff(first: Duration, tries: impl Into<u32>, max_doublings: impl Into<u32>) -> Duration {
     let doublings = tries.into().min(max_doublings.into());
     first.saturating_mul(1_u32.checked_shl(doublings).unwrap_or(u32::MAX))
 }
 
-/// Returns the wait that follows `last`, for a backoff that keeps its last wait and not its number of tries.
+/// Doubles the delay `last`, up to `longest`. Use this if you track the last delay rather than an attempt count.
 pub fn doubled(last: Duration, longest: Duration) -> Duration {
     backoff(last, 1_u8, 1_u8).min(longest)
 }

@@ -1,7 +1,7 @@
 //! A token bucket.
 
-/// A token bucket. It counts the tokens that are missing, so it starts full, and a use may overdraw it. Its user knows
-/// its size, and chooses the units of tokens and of time. All arithmetic saturates.
+/// A token bucket that tracks its deficit, so it starts full and can be overdrawn. The caller keeps the capacity and
+/// chooses the units of tokens and time. All arithmetic saturates.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TokenBucket {
     missing: u64,
@@ -23,13 +23,13 @@ impl TokenBucket {
         self.missing = self.missing.saturating_add(tokens);
     }
 
-    /// Returns the number of tokens that would fill the bucket. Above its size, the bucket is overdrawn.
+    /// Returns the number of tokens needed to fill the bucket. If this exceeds the capacity, the bucket is overdrawn.
     #[inline]
     pub fn missing(&self) -> u64 {
         self.missing
     }
 
-    /// Sets that number, for a bucket whose size changes.
+    /// Sets the number of missing tokens, for use when the capacity changes.
     pub fn set_missing(&mut self, tokens: u64) {
         self.missing = tokens;
     }

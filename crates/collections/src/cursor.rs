@@ -1,8 +1,8 @@
-//! Takes bytes from the front of a slice. The readers of all formats are built on it.
+//! A read cursor over a byte slice, on which the decoders of all formats are built.
 
 use crate::varint;
 
-/// The bytes that are not read yet. A call that fails takes none of them.
+/// A cursor over unread bytes. A failed read consumes nothing.
 #[derive(Clone, Copy, Debug)]
 pub struct Cursor<'a>(&'a [u8]);
 
@@ -25,7 +25,7 @@ impl<'a> Cursor<'a> {
         self.0.is_empty()
     }
 
-    /// Takes `len` bytes, if there are so many.
+    /// Reads `len` bytes, or returns `None` if fewer remain.
     #[inline]
     pub fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(len)?;
@@ -33,7 +33,7 @@ impl<'a> Cursor<'a> {
         Some(taken)
     }
 
-    /// Takes `N` bytes, if there are so many.
+    /// Reads `N` bytes, or returns `None` if fewer remain.
     #[inline]
     pub fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (taken, rest) = self.0.split_first_chunk()?;
@@ -41,7 +41,7 @@ impl<'a> Cursor<'a> {
         Some(*taken)
     }
 
-    /// Takes an integer of variable length.
+    /// Reads a variable-length integer.
     ///
     /// # Errors
     /// See [`varint::Invalid`].

@@ -6,13 +6,13 @@ use core::ops::Range;
 /// One piece of a message.
 #[derive(Clone, Copy, Debug)]
 pub struct Piece<'a> {
-    /// The sender's name for the message.
+    /// The message id assigned by the sender.
     pub message: u64,
     /// Length of the whole message. The caller limits it.
     pub total: usize,
     /// Any number that puts the pieces of a message in order, such as an index or an offset.
     pub position: u64,
-    /// The piece's share of the message.
+    /// The payload of this piece.
     pub bytes: &'a [u8],
 }
 
@@ -21,7 +21,7 @@ pub struct Piece<'a> {
 pub struct ReassemblyLimits {
     /// Maximum number of incomplete messages. At the limit the oldest is dropped.
     pub messages: usize,
-    /// The same for the messages of one sender.
+    /// Maximum number of incomplete messages per sender. At the limit, that sender's oldest is dropped.
     pub messages_per_sender: usize,
     /// Maximum number of pieces of one message. Further ones are dropped.
     pub pieces: usize,
@@ -33,7 +33,7 @@ pub struct Reassembly<S> {
     limits: ReassemblyLimits,
     /// The oldest first.
     partials: Vec<Partial<S>>,
-    /// The memory of the last message, for the next one.
+    /// The previous message's buffers, kept for reuse.
     spare: Received,
 }
 
@@ -95,7 +95,7 @@ impl<S: Copy + Eq> Reassembly<S> {
         self.spare = Received::default();
     }
 
-    /// Makes room for a new message, and returns its place.
+    /// Starts a new message, evicting an old one if necessary, and returns its index.
     fn begin(&mut self, now: u64, sender: S, piece: &Piece<'_>) -> usize {
         let is_own = |partial: &Partial<S>| partial.sender == sender;
         let own = self.partials.iter().filter(|partial| is_own(partial)).count();

@@ -1,4 +1,4 @@
-//! Operations on vectors whose code is shorter than that of `alloc`, and slower.
+//! Vector operations that are slower than those in `alloc`, but compile to less code.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;

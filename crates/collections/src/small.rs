@@ -1,4 +1,4 @@
-//! A vector with the interface of `smallvec::SmallVec`, which stores its first elements inline.
+//! A `Vec` wrapper with the interface of `smallvec::SmallVec`, but without inline storage.
 
 use alloc::vec::{self, Vec};
 use core::ops::{Deref, DerefMut, RangeBounds};
@@ -115,7 +115,7 @@ impl<A: Array> SmallVec<A> {
         short::retain(&mut self.0, keep);
     }
 
-    /// Removes repeated elements that follow each other.
+    /// Removes consecutive duplicates.
     pub fn dedup(&mut self)
     where
         A::Item: PartialEq,

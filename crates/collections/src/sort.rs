@@ -6,7 +6,7 @@ use core::cmp::Ordering;
 /// Length up to which a slice is sorted by insertion, without an allocation.
 const MAX_INSERTION_SORT: usize = 24;
 
-/// Sorts in ascending order. It is slower than `slice::sort`, and meant for short or rare lists.
+/// Sorts in ascending order. This is slower than `slice::sort`, so use it for short slices or infrequent calls.
 pub fn sort<T: Ord>(elements: &mut [T]) {
     sort_by(elements, &T::cmp);
 }
@@ -29,7 +29,7 @@ fn sort_by<T>(elements: &mut [T], compare: &dyn Fn(&T, &T) -> Ordering) {
     }
 
     let mut sources = sorted_positions(elements.len(), &|a, b| compare(&elements[a], &elements[b]));
-    // Follows each cycle of the permutation. A position that is done names itself.
+    // Follow each cycle of the permutation. A finished position points to itself.
     for start in 0..elements.len() {
         let mut at = start;
         loop {

@@ -1,6 +1,6 @@
-//! Integers of variable length: LEB128 of at most 64 bits, in its shortest form.
+//! Variable-length integers: LEB128 of at most 64 bits, in its shortest form.
 
-/// Why bytes do not begin with an integer.
+/// An error decoding a variable-length integer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invalid {
     /// The bytes end inside the integer.

@@ -1,4 +1,4 @@
-//! Functions for locks, elections, votes and agreed keys.
+//! The async API for locks, leader election, votes and agreed (linearizable) keys.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::handle::CommitteeHandle;
 
 impl<P: Peer> CommitteeHandle<P> {
-    /// Takes a lock, once those that came earlier have given it back. Dropping the claim gives it back.
+    /// Acquires a lock, waiting behind earlier requests. Dropping the returned claim releases it.
     ///
     /// # Errors
     /// As [`Self::claim`].
@@ -36,7 +36,7 @@ impl<P: Peer> CommitteeHandle<P> {
         }
     }
 
-    /// The member that has a role, and its fencing token, as far as this member knows.
+    /// Returns the leader for a role and its fencing token, according to this member's local state.
     ///
     /// # Errors
     /// [`Error::Stopped`].
@@ -47,8 +47,8 @@ impl<P: Peer> CommitteeHandle<P> {
         Ok(leader.await?.flatten())
     }
 
-    /// Puts a text to the vote of the committee's members, and returns the number of the proposal. It is accepted once
-    /// `percent` of them have agreed, and fails after `time`.
+    /// Opens a vote among the committee's members and returns the proposal id. The proposal is accepted once `percent`
+    /// of them have agreed, and fails if `time` elapses first.
     ///
     /// # Errors
     /// As [`Self::ask`], and [`Error::Denied`].
@@ -56,7 +56,8 @@ impl<P: Peer> CommitteeHandle<P> {
         self.propose_to(&self.with(|layer, _, _| layer.seats()), text, percent, time).await
     }
 
-    /// As [`Self::propose`], for 1 to 64 voters, which need no seat. They are fixed from now on, and the committee counts.
+    /// Like [`Self::propose`], but with a fixed list of 1 to 64 voters, which do not need a seat. The committee counts
+    /// the votes.
     ///
     /// # Errors
     /// As [`Self::propose`].
@@ -66,7 +67,7 @@ impl<P: Peer> CommitteeHandle<P> {
         self.done(Command::Propose { text: text.into(), percent, time, voters }).await
     }
 
-    /// Votes for this member. A later vote replaces an earlier one.
+    /// Casts this member's vote, replacing any earlier one.
     ///
     /// # Errors
     /// As [`Self::ask`], and [`Error::Denied`].
@@ -77,10 +78,10 @@ impl<P: Peer> CommitteeHandle<P> {
     /// Waits until a proposal has an outcome, and returns it with its votes. Cancel safe.
     ///
     /// # Errors
-    /// As [`Self::ask`]. [`Error::Denied`]: the proposal is unknown, or forgotten.
+    /// As [`Self::ask`], and [`Error::Denied`] if the proposal is unknown or no longer retained.
     pub async fn decision(&self, id: u64) -> Result<Poll, Error> {
         let mut changes = self.changes();
-        // After a read, this member knows of each proposal that has its number.
+        // A linearizable read ensures that the local state includes every proposal that has been assigned an id.
         self.get("").await?;
         loop {
             let found = self.known(|registry, _| registry.polls.get(id).cloned()).await?.flatten();
@@ -92,8 +93,8 @@ impl<P: Peer> CommitteeHandle<P> {
         }
     }
 
-    /// Reads an agreed key, with every write that had its answer before this call. [`Self::known`] reads it without a
-    /// question, and may find an old value.
+    /// Performs a linearizable read of an agreed key, which reflects every write that completed before this call. Use
+    /// [`Self::known`] for a local read that may be stale.
     ///
     /// # Errors
     /// As [`Self::ask`].
@@ -110,7 +111,7 @@ impl<P: Peer> CommitteeHandle<P> {
     /// Sets an agreed key, or deletes it with `None`, and returns its new version.
     ///
     /// # Errors
-    /// As [`Self::ask`]. [`Error::Denied`], most of all with [`Reply::Conflict`]: the key has another version.
+    /// As [`Self::ask`], and [`Error::Denied`], typically with [`Reply::Conflict`] if the key's version does not match.
     pub async fn write(&self, key: &str, value: Option<&[u8]>, condition: Condition) -> Result<u64, Error> {
         self.done(Command::Write { key: key.into(), value: value.map(<[u8]>::to_vec), condition }).await
     }

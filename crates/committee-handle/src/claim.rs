@@ -1,4 +1,4 @@
-//! A claim to a lock or a role.
+//! Claims: pending or granted requests for a lock or a leadership role, and the leases that limit their validity.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::handle::CommitteeHandle;
 use crate::suspended;
 
-/// The end of a lease.
+/// A lease's expiry time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Lease {
     /// By the node's clock.
@@ -40,8 +40,10 @@ impl State {
         if matches!(self.held, Held::Granted(_)) && !is_valid { Held::Ended } else { self.held }
     }
 
-    /// Returns whether there is news. The lease is no news for a waiter: each command of this member renews it. A claim
-    /// that has ended stays so: its holder may have given up already.
+    /// Updates the state and returns whether to wake the claim's owner.
+    ///
+    /// Lease renewals do not wake a waiting claim, because every command from this member renews the lease. An ended
+    /// claim is never revived, because its holder may already have stopped.
     pub(crate) fn update(&mut self, now: Instant, held: Held, lease: Option<Lease>) -> bool {
         let held = if self.held(now, suspended()) == Held::Ended { Held::Ended } else { held };
         let lease = lease.filter(|lease| self.lease.is_none_or(|old| old.end != lease.end));
@@ -50,7 +52,7 @@ impl State {
     }
 }
 
-/// A claim to a lock or a role, from [`CommitteeHandle::claim`]. It is given up when this is dropped.
+/// A request for a lock or a role, returned by [`CommitteeHandle::claim`]. Dropping it cancels or releases it.
 #[derive(Debug)]
 pub struct Claim<P: Peer> {
     committee: CommitteeHandle<P>,
@@ -60,7 +62,7 @@ pub struct Claim<P: Peer> {
 }
 
 impl<P: Peer> CommitteeHandle<P> {
-    /// Claims a lock or a role, and returns once the claim has its place among those that wait. `note` is for people.
+    /// Requests a lock or a role, and returns once the claim is queued. `note` is a human-readable description.
     ///
     /// # Errors
     /// As [`Self::ask`]. [`Error::Denied`]: the name or the note is too long, or there are too many claims.
@@ -71,7 +73,7 @@ impl<P: Peer> CommitteeHandle<P> {
             callers.claims.insert(number, to);
             Ok((number, callers.answer(ticket)))
         })?;
-        // From here on the claim is given up if the caller stops waiting.
+        // From here on, cancelling this future drops the claim and so releases it.
         let mut claim = Claim { committee: self.clone(), number, id: None, state };
         match answer.await? {
             Answer::Machine(Reply::Done(_)) => {
@@ -86,26 +88,27 @@ impl<P: Peer> CommitteeHandle<P> {
 }
 
 impl<P: Peer> Claim<P> {
-    /// The state of the claim. Once the lease of this member is over, the claim has ended.
+    /// Returns the claim's state. A granted claim ends when this member's lease expires.
     pub fn state(&self) -> Held {
         self.state.borrow().held(self.committee.shared.clock.now(), suspended())
     }
 
-    /// The fencing token, while the claim has the lock or the role. Storage that refuses lower tokens than it has seen is
-    /// safe from holders that do not know yet that they have lost the lock.
+    /// Returns the fencing token if the claim holds the lock or role. Storage that rejects tokens lower than the
+    /// highest it has seen is protected from holders that have not yet noticed losing the lock.
     pub fn token(&self) -> Option<u64> {
         if let Held::Granted(token) = self.state() { Some(token) } else { None }
     }
 
-    /// No other claim gets the lock or the role before that, whatever happens to the connection. The time grows while the
-    /// member reaches the committee, about once a second at most. A suspend of the machine brings it closer, since
-    /// [`Instant`] stands still then.
+    /// Returns the lease's expiry time. No other claim is granted the lock or role before then, even in a partition.
+    ///
+    /// While the committee is reachable, the lease is extended, at most about once per second. A system suspend moves
+    /// the expiry earlier, because [`Instant`] does not advance during it.
     pub fn valid_until(&self) -> Option<Instant> {
         self.state.borrow().valid_until(suspended())
     }
 
-    /// Waits until [`Self::state`] has changed, or the [`Self::valid_until`] of a holder. The end of a lease comes in
-    /// time even if the tasks of the member do not run. Cancel safe.
+    /// Waits until [`Self::state`] changes or, for a granted claim, [`Self::valid_until`] does. Lease expiry is
+    /// reported on time even if the member's background tasks are stalled. Cancel safe.
     pub async fn changed(&mut self) {
         self.changed_since(self.state()).await;
     }
@@ -121,7 +124,7 @@ impl<P: Peer> Claim<P> {
         }
     }
 
-    /// Waits until the claim has the lock or the role, and returns its token. `None` if the claim ended first. Cancel safe.
+    /// Waits until the claim is granted and returns its fencing token, or `None` if it ended first. Cancel safe.
     pub async fn granted(&mut self) -> Option<u64> {
         while self.state() == Held::Waiting {
             self.changed().await;
@@ -141,7 +144,7 @@ impl<P: Peer> Claim<P> {
         lock.claims.iter().position(|claim| Some(claim.id) == self.id)
     }
 
-    /// Whether this claim is the first one of a lock. The claim hears of that a moment later.
+    /// Returns whether this claim is first in the lock's queue. The claim's own state is updated shortly afterwards.
     pub fn is_first(&self, lock: &Lock) -> bool {
         lock.claims.front().is_some_and(|first| Some(first.id) == self.id)
     }

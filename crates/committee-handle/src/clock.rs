@@ -1,14 +1,14 @@
-//! The clock by which holders see their leases end.
+//! The clock that lock holders use to detect lease expiry.
 
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-/// The clock of leases. A holder must hear of the end in time, even if the tasks of its member do not run.
+/// A clock for lease expiry. Its timers must fire on time even if the member's background tasks are stalled.
 pub trait LeaseClock: Send + Sync + 'static {
     /// The current time.
     fn now(&self) -> Instant;
 
-    /// Returns a future that ends after a time, counted from this call.
+    /// Returns a future that completes once `time` has elapsed since this call.
     fn sleep(&self, time: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 }
 
@@ -26,7 +26,8 @@ impl LeaseClock for SystemClock {
     }
 }
 
-/// The time for which the machine was suspended: see [`gossip_handle::suspended`].
+/// Returns how long the machine has been suspended. This wraps [`gossip_handle::suspended`] because the API
+/// compatibility check cannot follow a re-export from another crate.
 // The check of interfaces cannot follow a re-export from another crate.
 pub fn suspended() -> Duration {
     gossip_handle::suspended()

@@ -1,19 +1,20 @@
-//! Reasons why a call has no result.
+//! The error type for committee operations.
 
 use std::fmt;
 
 use gossip_committee::Refused;
 use gossip_committee::registry::Reply;
 
-/// Why a call has no result.
+/// An error returned by a committee operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Error {
-    /// The committee was not asked.
+    /// The request was rejected without being submitted to the committee.
     Refused(Refused),
-    /// The committee has decided, and this is its answer.
+    /// The committee processed the request and denied it with this reply.
     Denied(Reply),
-    /// It was decided while this member was out of touch, so the answer is lost. The state tells whether it is done.
+    /// The request was decided while this member was disconnected, so the reply is lost. Read the committee's state to
+    /// find out whether it took effect.
     Lost,
     /// Members of the committee have different versions.
     Version,

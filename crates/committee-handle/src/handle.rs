@@ -1,4 +1,4 @@
-//! The handle of a member's part in the committee.
+//! The async committee handle: startup, status, command submission and seat changes.
 
 use std::fmt;
 use std::path::Path;
@@ -17,7 +17,8 @@ use crate::error::Error;
 use crate::shared::Shared;
 use crate::worker::run;
 
-/// A member's part in the cluster's committee. Cheap to clone. It runs as long as the node, even if all clones are dropped.
+/// A member's handle to the cluster's committee. It is cheap to clone, and the committee protocol keeps running as long
+/// as the node does, even if all clones are dropped.
 pub struct CommitteeHandle<P: Peer> {
     pub(crate) shared: Arc<Shared<P>>,
 }
@@ -35,8 +36,8 @@ impl<P: Peer> fmt::Debug for CommitteeHandle<P> {
 }
 
 impl<P: Peer> CommitteeHandle<P> {
-    /// Starts this member's part. `folder` holds its log. A member without one loses its seat when it stops, until the
-    /// others have given it back.
+    /// Starts the committee protocol on this member, storing its log in `folder`. Without a directory, the member loses
+    /// its seat when it stops, until the other seats readmit it.
     ///
     /// # Errors
     /// [`Error::InUse`]: the node has a committee already. [`Error::Stopped`]: the log cannot be read.
@@ -58,10 +59,10 @@ impl<P: Peer> CommitteeHandle<P> {
         Ok(committee)
     }
 
-    /// Creates a handle for a program that runs the [`Client`] itself. That program writes the log, passes the client's
-    /// news to [`Self::deliver`], and calls [`Self::close`] at its end.
+    /// Creates a handle for a program that drives the [`Client`] itself. That program must write the log, pass the
+    /// client's events to [`Self::deliver`], and call [`Self::close`] on shutdown.
     ///
-    /// `host` locks client and node, and calls its argument once, also after the node is closed.
+    /// `host` must lock the client and the node and call its argument once, even after the node is closed.
     pub fn hosted(host: impl Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync + 'static) -> Self {
         Self::hosted_with_clock(host, SystemClock)
     }
@@ -74,17 +75,17 @@ impl<P: Peer> CommitteeHandle<P> {
         Self { shared: Arc::new(Shared::new(Box::new(host), Box::new(clock))) }
     }
 
-    /// Hands news of a [hosted](Self::hosted) client to those that wait for them. The client must not be locked.
+    /// Dispatches an event from a [hosted](Self::hosted) client to waiting callers. The client must not be locked.
     pub fn deliver(&self, news: ClientNews) {
         self.shared.deliver(news);
     }
 
-    /// Ends all waiting calls and all claims. Their locks pass on when the lease is over.
+    /// Fails all pending calls and ends all claims. Their locks are released when the lease expires.
     pub fn close(&self) {
         self.shared.close();
     }
 
-    /// Sets the key pair by which this member signs in a committee whose members may lie.
+    /// Sets this member's signing key pair for a Byzantine fault tolerant committee.
     pub fn set_key_pair(&self, key: KeyPair) {
         self.with(|layer, _, _| layer.set_key_pair(key));
     }
@@ -94,12 +95,12 @@ impl<P: Peer> CommitteeHandle<P> {
         self.with_client(|client, node, now| f(client.committee_mut(), node, now))
     }
 
-    /// As [`Self::with`], for the client around the committee.
+    /// Like [`Self::with`], but gives access to the client that wraps the committee.
     pub fn with_client<R>(&self, f: impl FnOnce(&mut Client, &mut Node<P>, Instant) -> R) -> R {
         self.shared.with(f)
     }
 
-    /// Everything that is wrong with this member's part in the committee.
+    /// Returns this member's current committee-related problems.
     pub fn troubles(&self) -> Vec<Trouble> {
         self.with_client(|client, node, now| client.troubles(node, now))
     }
@@ -109,7 +110,7 @@ impl<P: Peer> CommitteeHandle<P> {
         self.with(|layer, node, _| layer.mode(node))
     }
 
-    /// Follows the committee from now on, so that this member hears of its decisions at once.
+    /// Starts following the committee, so that this member is notified of decisions immediately.
     pub fn follow(&self) {
         self.with_client(Client::follow);
     }
@@ -119,8 +120,8 @@ impl<P: Peer> CommitteeHandle<P> {
         self.with_client(|client, _, _| client.is_following())
     }
 
-    /// Brings this member's state up to date. Returns false if no majority confirms that within about two seconds, so
-    /// that [`Self::known`] may show old facts. Cancel safe.
+    /// Brings this member's state up to date. Returns `false` if a majority does not confirm it within about two
+    /// seconds, in which case [`Self::known`] may return stale data. Cancel safe.
     pub async fn catch_up(&self) -> bool {
         let mut changes = self.changes();
         let check = self.with_client(Client::check);
@@ -137,8 +138,8 @@ impl<P: Peer> CommitteeHandle<P> {
         Changes(self.shared.changed.subscribe())
     }
 
-    /// Calls `f` with the state that this member knows, and the cluster's members. It catches up first if the member has
-    /// just begun to follow. `None` if there is no committee. Cancel safe.
+    /// Calls `f` with the local copy of the committee's state and the member list, or returns `None` if there is no
+    /// committee. A member that has just started following catches up first. Cancel safe.
     ///
     /// # Errors
     /// [`Error::Stopped`].
@@ -158,8 +159,8 @@ impl<P: Peer> CommitteeHandle<P> {
         }
     }
 
-    /// Asks for a decision, and waits for it without a time limit: without a majority there is none. A caller that stops
-    /// waiting does not take the command back.
+    /// Submits a command and waits for the decision. There is no timeout, so this waits for as long as a majority is
+    /// unavailable. Dropping the future does not withdraw the command.
     ///
     /// # Errors
     /// All but [`Error::Denied`].
@@ -171,12 +172,15 @@ impl<P: Peer> CommitteeHandle<P> {
         }
     }
 
-    /// Founds the committee, or changes its members. New ones join as soon as they can be reached: see [`Self::seated`].
-    /// An existing committee keeps the faults that it tolerates. A founding waits for the consent of all named members.
+    /// Bootstraps the committee or changes its members.
+    ///
+    /// New members join as soon as they are reachable: see [`Self::seated`]. An existing committee keeps its fault
+    /// model regardless of `faults`. Bootstrapping waits for all listed members to agree.
     ///
     /// # Errors
-    /// As [`Self::ask`]. [`gossip_committee::Refused::Exists`]: a committee of other members was founded meanwhile.
-    /// [`gossip_committee::Refused::PartialView`]: this member knows no committee, and has refused keys.
+    /// As [`Self::ask`]. Also [`gossip_committee::Refused::Exists`] if a committee with different members was created
+    /// concurrently, and [`gossip_committee::Refused::PartialView`] if this member knows of no committee but its key
+    /// replica is incomplete.
     pub async fn set_members(&self, members: &[NodeId], faults: Faults) -> Result<(), Error> {
         if self.may_miss_committee() {
             return Err(gossip_committee::Refused::PartialView.into());
@@ -184,18 +188,20 @@ impl<P: Peer> CommitteeHandle<P> {
         self.force_members(members, faults).await
     }
 
-    /// Whether this member knows no committee, and has refused keys. One of those keys may announce a committee.
+    /// Returns whether a committee may exist without this member knowing, because the member has rejected keys at one
+    /// of its limits and one of them may announce a committee.
     pub fn may_miss_committee(&self) -> bool {
         self.with(|layer, node, _| !layer.exists() && node.has_refused_keys())
     }
 
-    /// As [`Self::set_members`], but a member that has refused keys founds a committee, too. If the cluster has one
-    /// already, a lock can then have two holders.
+    /// Like [`Self::set_members`], but bootstraps a committee even if this member's key replica is incomplete. If the
+    /// cluster already has a committee, a lock can then have two holders.
     ///
     /// # Errors
-    /// As [`Self::ask`]. [`gossip_committee::Refused::Exists`]: a committee of other members was founded meanwhile.
+    /// As [`Self::ask`], and [`gossip_committee::Refused::Exists`] if a committee with different members was created
+    /// concurrently.
     pub async fn force_members(&self, members: &[NodeId], faults: Faults) -> Result<(), Error> {
-        // A member that founds alone has nobody to ask, so that succeeds even after the node is closed.
+        // Bootstrapping a single-seat committee needs no communication, so it succeeds even after the node is closed.
         let is_alone = members == [self.shared.me] && !*self.shared.changed.borrow();
         if is_alone && self.with(|layer, node, now| layer.found(node, now, members, faults)).is_ok() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! The part of a handle that its clones share: the way to the client, and the callers that wait for its news.
+//! State shared by all clones of a handle: access to the committee client, and the callers waiting for its events.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,8 +14,8 @@ use crate::clock::LeaseClock;
 use crate::error::Error;
 use crate::suspended;
 
-/// While this much is left of the lease that all claims know, an extension waits for the next [`ClientNews::Holding`].
-/// Each claim and each release extends the lease, and would otherwise wake all holders.
+/// While the last reported lease has this much time left, extensions are not reported until the next
+/// [`ClientNews::Holding`]. Every claim and release extends the lease, and would otherwise wake all holders.
 const AMPLE_LEASE: Duration = Duration::from_millis(LEASE_MS * 4 / 5);
 
 type Host<P> = dyn Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync;
@@ -27,9 +27,9 @@ pub(crate) struct Shared<P: Peer> {
     pub(crate) me: NodeId,
     /// Changes with each decision. False once the handle is closed.
     pub(crate) changed: watch::Sender<bool>,
-    /// Locked before the client, so that news find their caller. `None` once the handle is closed.
+    /// Locked before the client, so that a caller is registered before its reply arrives. `None` once closed.
     callers: Mutex<Option<Callers>>,
-    /// The time of suspend that the client was told of. Locked after the client.
+    /// The total suspend time already reported to the client. Locked after the client.
     told: Mutex<Duration>,
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Shared<P: Peer> {
 pub(crate) struct Callers {
     answers: HashMap<Ticket, oneshot::Sender<Outcome>>,
     pub(crate) claims: HashMap<u64, watch::Sender<State>>,
-    /// The end of the lease when all claims were last told of it.
+    /// The lease expiry that was last reported to all claims.
     known_lease_end: Option<Instant>,
 }
 
@@ -71,7 +71,7 @@ impl<P: Peer> Shared<P> {
         result.expect("the host calls its argument")
     }
 
-    /// As [`Self::with`], for calls whose outcome comes as news.
+    /// Like [`Self::with`], for calls whose result arrives later as an event.
     pub(crate) fn call<R>(
         &self,
         f: impl FnOnce(&mut Callers, &mut Client, &mut Node<P>, Instant) -> Result<R, Refused>,
@@ -116,14 +116,14 @@ impl<P: Peer> Shared<P> {
         callers.known_lease_end = self.refresh(callers, &numbers).map(|lease| lease.end);
     }
 
-    /// Tells one claim its state and its lease.
+    /// Updates the state and lease of one claim.
     pub(crate) fn refresh_claim(&self, number: u64) {
         if let Some(callers) = lock(&self.callers).as_ref() {
             self.refresh(callers, &[number]);
         }
     }
 
-    /// Tells these claims their state and their lease, and returns the lease.
+    /// Updates the state and lease of these claims, and returns the lease.
     fn refresh(&self, callers: &Callers, numbers: &[u64]) -> Option<Lease> {
         // Read before the node's clock, so that the lease can only come out shorter.
         let before = self.clock.now();
@@ -140,7 +140,7 @@ impl<P: Peer> Shared<P> {
         lease
     }
 
-    /// Ends all waiting, because there will be no more news.
+    /// Fails all pending calls and ends all claims, because no more events will arrive.
     pub(crate) fn close(&self) {
         for to in lock(&self.callers).take().unwrap_or_default().claims.values() {
             to.send_if_modified(|state| state.update(self.clock.now(), Held::Ended, None));

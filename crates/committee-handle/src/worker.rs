@@ -1,4 +1,4 @@
-//! The thread that writes the committee's log and hands out its news.
+//! The background thread that writes the committee log and dispatches events to waiting callers.
 
 use std::pin::pin;
 use std::sync::Arc;

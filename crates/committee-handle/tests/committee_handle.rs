@@ -1,4 +1,4 @@
-//! Members on loopback that take locks, elect, vote and write agreed keys.
+//! Tests of locks, elections, votes and agreed keys, using members on the loopback interface.
 
 use std::time::Duration;
 

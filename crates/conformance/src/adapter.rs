@@ -1,4 +1,4 @@
-//! The interface between the suite and an adapter.
+//! The trait that a transport adapter implements to run the conformance suite.
 
 use std::fmt::{Debug, Display};
 use std::future::Future;
@@ -12,14 +12,14 @@ use gossip_handle::{Handle, JoinFailure};
 pub trait Adapter: Debug {
     /// Address by which its nodes reach each other.
     type Peer: Peer;
-    /// Place where a node listens and can be joined: the [`Adapter::Peer`] itself, or for example a multiaddr.
+    /// A node's listen address, through which others join: the [`Adapter::Peer`] itself or, for example, a multiaddr.
     type Place: Clone + Debug + Display;
     /// A running node. It stops when it is dropped.
     type Node;
     /// Error of a node that could not be started.
     type Error: Debug + Display;
 
-    /// Runs a behaviour to its end on the adapter's runtime, which also runs the tasks of all nodes.
+    /// Runs a test to completion on the adapter's runtime, which also runs the tasks of all nodes.
     fn block_on<T>(&self, future: impl Future<Output = T>) -> T;
 
     /// Returns the identity of a member. The default suits adapters that let the application choose it.
@@ -27,7 +27,7 @@ pub trait Adapter: Debug {
         Identity::new(NodeId::from_name(name), generation)
     }
 
-    /// Returns the number of nodes in the largest cluster. An adapter with costly connections may take fewer by default.
+    /// Returns the size of the largest test cluster. An adapter with expensive connections may reduce it.
     fn largest_cluster(&self) -> usize {
         64
     }
@@ -38,40 +38,40 @@ pub trait Adapter: Debug {
     /// Returns the handle that a node's application uses.
     fn handle<'n>(&self, node: &'n Self::Node) -> &'n Handle<Self::Peer>;
 
-    /// Returns the place where a node listens.
+    /// Returns a node's listen address.
     fn place(&self, node: &Self::Node) -> Self::Place;
 
     /// Joins through the node at `contact`. Returns the number of live members that the contact knows.
     fn join(&self, node: &Self::Node, contact: &Self::Place) -> impl Future<Output = Result<usize, JoinFailure>>;
 
-    /// Leaves the cluster and stops the node. Its place must be free when this returns.
+    /// Leaves the cluster and stops the node. Its address must be free when this returns.
     fn shutdown(&self, node: Self::Node) -> impl Future<Output = ()>;
 
-    /// Stops the node at once, like a crash. Its place must be free when this returns.
+    /// Stops the node immediately, as in a crash. Its address must be free when this returns.
     fn abort(&self, node: Self::Node) -> impl Future<Output = ()>;
 
-    /// Address where anybody can open a TCP connection to the node, if it accepts any. Used for strangers' connections.
+    /// Returns the node's TCP address, if it accepts connections. Used to test connections from non-members.
     fn stream_address(&self, node: &Self::Node) -> Option<SocketAddr> {
         _ = node;
         None
     }
 }
 
-/// A node to start.
+/// Parameters for starting a node.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Start<'a, L> {
     /// Name of the node. See [`Adapter::identity`].
     pub name: &'a str,
-    /// Generation of the node, which is higher in each of its lives.
+    /// Generation of the node, which increases with every restart.
     pub generation: u64,
     /// Configuration of the node.
     pub config: Config,
-    /// Place where the node must listen. `None` for any free port on loopback.
+    /// Address to listen on, or `None` for any free loopback port.
     pub at: Option<L>,
-    /// Place where others reach the node, if it differs. Only the behaviours in [`crate::udp`] set it.
+    /// Address to advertise, if it differs from the listen address. Only the tests in [`crate::udp`] set it.
     pub advertise: Option<L>,
-    /// Time that a peer may take to read, if it differs from the default. Only the behaviours in [`crate::udp`] set it.
+    /// Overrides the timeout for writing to a peer. Only the tests in [`crate::udp`] set it.
     pub write_timeout: Option<Duration>,
 }
 

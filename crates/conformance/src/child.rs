@@ -1,4 +1,4 @@
-//! Starts the children of tests with default signals, whoever starts the tests.
+//! Spawns child processes for tests with default signal handling, regardless of how the tests were launched.
 //!
 //! A child inherits ignored and blocked signals. `nohup` ignores SIGHUP, and `&` in a script ignores SIGINT and SIGQUIT.
 
@@ -54,7 +54,7 @@ mod unix {
         let all = Signal::iterator().map(|signal| signal as i32);
         match mask {
             Some(mask) => all.filter(|signal| (mask >> (signal - 1)) & 1 == 1).collect(),
-            // Without `/proc`, a shell tries the usual ones out.
+            // Without `/proc`, test the common signals by sending them to a shell.
             None => [SIGHUP, SIGINT, SIGQUIT, SIGTERM].into_iter().filter(|signal| shell_survives(*signal)).collect(),
         }
     }

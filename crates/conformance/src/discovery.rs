@@ -1,4 +1,4 @@
-//! Takes the adapters' example `discovery` through the life of a cluster, as real processes.
+//! Runs the adapters' `discovery` example as real processes, through cluster startup, a rolling restart and crashes.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -14,11 +14,13 @@ use crate::ports::{await_release_within, unused_addr};
 use crate::timeouts::LIMIT;
 
 const MEMBERS: usize = 4;
-/// The first members are the contacts of all.
+/// Number of members, counted from the first, that serve as contacts (seed nodes) for all.
 const CONTACTS: usize = 2;
 
-/// Starts the members with their contacts last, replaces each of them, and kills all but one. The members run the
-/// `examples` in turn, which `cargo test` has built. `place` writes an address as they read it.
+/// Starts the members, contacts last, then restarts each one and kills all but one.
+///
+/// The members alternate between the `examples`, which `cargo test` has built. `place` formats an address in the syntax
+/// that they expect.
 pub fn run(examples: &[&str], place: impl Fn(SocketAddr) -> String) {
     run_with(MEMBERS, examples, place);
 }
@@ -49,7 +51,7 @@ pub fn run_with(members: usize, examples: &[&str], place: impl Fn(SocketAddr) ->
     await_lists(&mut running, "the return of a contact");
 }
 
-/// Waits until each process lists just the endpoints of those that run.
+/// Waits until each process lists exactly the endpoints of the running processes.
 fn await_lists(running: &mut BTreeMap<usize, Process>, after: &str) {
     let entries: Vec<&str> = running.values().map(|process| process.entry.as_str()).collect();
     let expected = format!("endpoints: {}", entries.join(" "));

@@ -1,4 +1,4 @@
-//! Nodes of a behaviour under test, and waiting for events and conditions with a time limit.
+//! The conformance test harness, which starts nodes and waits for events and conditions with a timeout.
 
 use std::any::type_name;
 use std::future::Future;
@@ -19,7 +19,7 @@ use crate::timeouts::{LIMIT, relaxed};
 /// Interval for checking conditions that no event reports, such as counters.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Tests of one process may share an executor with a single thread. A large cluster takes it alone.
+/// Tests in one process may share a single-threaded executor, so a large cluster locks it exclusively.
 static EXECUTOR: RwLock<()> = RwLock::new(());
 
 /// One run of a behaviour.
@@ -62,7 +62,7 @@ fn run_now<A: Adapter>(adapter: &A, behaviour: &'static str, body: impl AsyncFnO
 }
 
 impl<A: Adapter> Lab<'_, A> {
-    /// Starts a node with this name, in its first life.
+    /// Starts the first generation of a node with this name.
     pub(crate) async fn start(&self, name: &str) -> Member<A> {
         self.start_as(self.parameters(name)).await
     }
@@ -195,7 +195,7 @@ impl<A: Adapter> Lab<'_, A> {
         changes
     }
 
-    /// Checks that the cluster works: one member reads what the other sets, and both hold each other alive.
+    /// Checks that a write replicates between two members, and that they see each other as alive.
     pub(crate) async fn works(&self, writer: &Member<A>, reader: &Member<A>, key: &[u8]) {
         self.replicates(writer, reader, key).await;
         self.expect_alive(writer, reader).await;

@@ -1,4 +1,4 @@
-//! Lets a test of this workspace say what it needs of its machine, and skips the test without that.
+//! Lets tests declare requirements on the host, such as IPv6, and skip themselves if these are not met.
 
 use std::io::Write as _;
 use std::net::UdpSocket;
@@ -10,7 +10,7 @@ use crate::child::child_command;
 #[cfg(unix)]
 const OPEN_FILES: u64 = 4096;
 
-/// Something that not every machine has.
+/// A host capability that a test requires.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Need {
@@ -20,11 +20,11 @@ pub enum Need {
     LoopbackRange,
     /// The `/proc` of Linux.
     Proc,
-    /// Mounts in a namespace of the test's own.
+    /// A private mount namespace.
     MountNamespace,
     /// A network namespace, and `ip` to set it up.
     NetworkNamespace,
-    /// Thousands of open files. The question raises the limit.
+    /// Thousands of open files. Checking this requirement also raises the limit.
     OpenFiles,
     /// A program on the `PATH` of a Unix shell.
     Program(&'static str),

@@ -1,6 +1,7 @@
-//! Ports that stay free while a test does not use them.
+//! Allocates test ports outside the ephemeral range, so that they stay free while a node is stopped.
 //!
-//! A child that any thread starts holds copies of all sockets until its exec. So a closed socket may keep its port a moment.
+//! A child process spawned by any thread inherits all sockets until it calls `exec`, so a closed socket may briefly
+//! keep its port.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
@@ -19,7 +20,8 @@ const PORTS_PER_PROCESS: usize = 1009;
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Checks that nobody listens at a TCP address. The socket does not listen itself, so a copy of it blocks nobody.
+/// Checks that a TCP address is free. The probe socket never listens, so a child that inherits it cannot block the
+/// port.
 ///
 /// # Errors
 /// If the address is in use.
@@ -29,7 +31,7 @@ pub fn probe_tcp(addr: SocketAddr) -> io::Result<()> {
     socket.bind(&addr.into())
 }
 
-/// A copy of a UDP socket would block its port, so Linux is asked for its list.
+/// Uses `/proc/net/udp` where available, because a probe socket inherited by a child would block the port.
 fn is_udp_free(addr: SocketAddr) -> bool {
     let Ok(ipv4) = std::fs::read_to_string("/proc/net/udp") else { return UdpSocket::bind(addr).is_ok() };
     let ipv6 = std::fs::read_to_string("/proc/net/udp6").unwrap_or_default();

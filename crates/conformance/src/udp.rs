@@ -1,4 +1,4 @@
-//! Behaviours of adapters over UDP whose stream lane is TCP at the same port, with the frames of
+//! Conformance tests for UDP adapters that send large packets over TCP on the same port, framed by
 //! [`gossip_handle::frame`]. [`crate::udp_behaviours`] creates a test for each function.
 
 use std::io::{self, Write as _};
@@ -128,7 +128,7 @@ where
     });
 }
 
-/// A stranger that poses as a member never reads. Its connection is closed, and messages to others do not wait.
+/// A peer that impersonates a member and never reads is disconnected, without delaying messages to other members.
 ///
 /// Some systems buffer a whole frame. No write blocks there, so the close is not checked.
 pub fn a_peer_that_never_reads_is_disconnected_and_holds_nobody_up<A>(adapter: &A)
@@ -149,7 +149,7 @@ where
             lab.join(member, &lab.place(&node)).await;
         }
         lab.until(&node, "the node knows both members", |handle| live(handle) == 3).await;
-        // The first connection in the name of b receives what is for b.
+        // The first connection that claims to be b receives b's traffic.
         let stalled = lab.within("the preambles are exchanged", impersonate(lab, &node, &victim)).await;
 
         let _inboxes = [&victim, &other].map(|member| lab.handle(member).inbox(0, 512).expect("an inbox"));
@@ -178,7 +178,7 @@ where
     });
 }
 
-/// Whether the system takes all these bytes for a peer that never reads. Tries a free port at the IP address of `host`.
+/// Returns whether the OS buffers all of `bytes` for a peer that never reads. Uses a free port on the IP of `host`.
 fn system_buffers(bytes: &[u8], host: SocketAddr) -> io::Result<bool> {
     let listener = TcpListener::bind((host.ip(), 0))?;
     let _peer = connect_with_small_buffers(listener.local_addr()?)?;
@@ -193,7 +193,7 @@ fn system_buffers(bytes: &[u8], host: SocketAddr) -> io::Result<bool> {
 fn connect_with_small_buffers(address: SocketAddr) -> io::Result<TcpStream> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
     socket.set_recv_buffer_size(4096)?;
-    // The size of the other end's send buffer follows that of the segments.
+    // The size of the peer's send buffer depends on the segment size.
     #[cfg(target_os = "linux")]
     socket.set_tcp_mss(1000)?;
     socket.connect(&address.into())?;

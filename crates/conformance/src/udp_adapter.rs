@@ -1,4 +1,4 @@
-//! The common part of adapters that run the node of [`gossip_udp`].
+//! Shared conformance test support for adapters built on [`gossip_udp`].
 
 use std::fmt::Debug;
 use std::future::Future;
@@ -24,7 +24,7 @@ pub trait Bind: Debug {
     fn bind(&self, addr: SocketAddr, options: Options) -> impl Future<Output = Result<UdpNode, BindError>>;
 }
 
-/// Makes such an adapter an [`Adapter`] for the suite.
+/// Wraps a `Bind` implementation as an [`Adapter`] for the suite.
 #[derive(Clone, Copy, Debug)]
 pub struct Udp<B>(pub B);
 

@@ -1,4 +1,4 @@
-//! A value together with its causal context.
+//! A CRDT value paired with its causal context, the set of writes that the replica has seen.
 
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::context::Context;
@@ -7,7 +7,7 @@ use crate::value::Value;
 
 /// A replica of one value, or a delta of it: both have the same form.
 ///
-/// Where many values share one context, do for each value what this type does for one.
+/// To share one context among many values, apply the same steps as this type does to each value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Causal<W: Writer, V> {
     value: V,
@@ -36,7 +36,7 @@ impl<W: Writer, V: Value<W>> Causal<W, V> {
     /// reordered.
     pub fn delta(&self, known: &Context<W>) -> Self {
         let mut context = self.context.clone();
-        // The delta omits values that the other side holds. Omit their dots too, or they would be taken for removed.
+        // The delta omits values that the peer already has. Omit their dots too, or it would treat them as removed.
         self.value.dots(&mut |writer, counter| {
             let dot = Dot::new(writer.clone(), counter);
             if known.contains(&dot) {

@@ -1,4 +1,4 @@
-//! The difference that a write made to a key, for replicas that know the state before it.
+//! Per-key deltas, which replicate only what a write changed to replicas that have the key's previous state.
 
 use core::fmt::Debug;
 
@@ -11,9 +11,11 @@ use crate::dot::{Dot, Writer};
 use crate::keyed::{Keyed, read_dot};
 use crate::value::Value as _;
 
-/// The difference that the latest writes of one writer made to a key: a delta (Almeida et al., "Delta State Replicated
-/// Data Types", 2018, section 4). Its size follows what was changed, not what the key holds. Only replicas that know
-/// everything those writes were based on can use it.
+/// A delta containing one writer's latest writes to a key (Almeida et al., "Delta State Replicated Data Types", 2018,
+/// section 4).
+///
+/// Its size depends on the change rather than on the whole value. A replica can only apply it if it has seen all of the
+/// writes' causal dependencies.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Change<W: Writer, T: Ord> {
     /// The last of these writes.
@@ -45,8 +47,8 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord> Change<W, T> {
         Some(Self { head, base: base.iter().copied().collect(), removed: removed.iter().copied().collect(), added })
     }
 
-    /// The writer's state of the key, rebuilt from `known` as far as it matters there. None if `known` lacks what the
-    /// writes were based on.
+    /// Reconstructs as much of the writer's state as is needed to merge this change into `known`. Returns `None` if
+    /// `known` is missing a causal dependency.
     pub fn complete<E: Copy + Ord>(&self, known: &Keyed<W, T, E>) -> Option<Keyed<W, T, E>> {
         if !self.base.iter().all(|head| known.covers(head)) {
             return None;

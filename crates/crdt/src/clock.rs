@@ -44,9 +44,9 @@ impl fmt::Display for ClockSkew {
 
 /// The clock of one replica. The caller supplies the time, which may jump or stand still.
 ///
-/// A stamp beyond the limit is reported but not refused, since its write may be causally later than everything here.
-/// The clock follows it only up to the limit, so one wrong clock does not carry all others along. Causality, not the
-/// stamp, orders writes made by those who have seen such a stamp.
+/// A stamp beyond the drift limit is reported but not rejected, since its write may be causally later than all local
+/// ones. The clock only advances up to the limit, so one wrong clock cannot drag the others forward. Writers that have
+/// seen such a stamp can still overwrite its value, because causality takes precedence over stamps.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     last: Stamp,
@@ -65,7 +65,7 @@ impl Clock {
         self.last
     }
 
-    /// Notes a stamp from another replica.
+    /// Advances the clock to a stamp from another replica, up to the drift limit.
     ///
     /// # Errors
     /// If the stamp is ahead of `now_ms` by more than the limit.

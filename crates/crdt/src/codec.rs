@@ -1,4 +1,4 @@
-//! Values as bytes. Each value has exactly one encoding, and all other bytes are an error.
+//! The canonical binary encoding of CRDT values. Each value has exactly one encoding, and any other input is rejected.
 //!
 //! ```text
 //! number    LEB128 in its shortest form; signed: 0, -1, 1, -2 ... as 0, 1, 2, 3
@@ -15,7 +15,7 @@ use core::fmt;
 
 use gossip_collections::{BTreeMap, Cursor, varint};
 
-/// The reason why a value could not be decoded. Packets and the messages of `gossip-reconcile` have errors of their own.
+/// An error decoding a value. Packets and `gossip-reconcile` messages have their own error types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DecodeError {

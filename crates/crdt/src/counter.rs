@@ -26,8 +26,8 @@ impl Total for UpDown {
 
 /// A counter with any number of writers: a G-counter if it is only increased, a PN-counter otherwise.
 ///
-/// A reset removes what was counted before it, for good, and nothing that others count concurrently. Each increment and
-/// each reset takes effect once, however often it arrives.
+/// A reset permanently removes the increments that it has observed, but not concurrent ones. Each increment and reset
+/// takes effect once, even if it is delivered repeatedly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counter<W: Writer> {
     pub(crate) totals: Totals<W, UpDown>,
@@ -46,7 +46,7 @@ impl<W: Writer> Counter<W> {
     /// Replaces the value by that of another counter. It counts once, even if that counter is joined later.
     pub(crate) fn rewrite(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
         self.totals.reset_beside(pen, &other.totals);
-        // One writer counts up to 2^64, in two steps.
+        // A writer's total can reach 2^64, which takes two `i64` additions.
         let step = |amount: i128| amount.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
         let first = step(other.get());
         self.add(pen, first);

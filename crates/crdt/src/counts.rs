@@ -1,30 +1,31 @@
-//! The counters and sketches of a key, also within maps, for a store that forgets deleted and expired ones.
+//! Support for garbage collecting deleted and expired counters and sketches, including those nested in maps.
 //!
-//! A replica that has forgotten a counter begins at zero, while others may still hold a record of its earlier total. So
-//! each count in a store comes with a *start record*: a reset record that names only its own writer.
+//! A replica that has collected a counter restarts from zero, while others may still hold a record of its earlier
+//! total. Each writer's total therefore has a *start record*: a reset record that sets the baseline for that writer
+//! only.
 
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use crate::{Codec, Content, Context, Dot, Pen, Typed, Value as _, Writer};
 
-/// A counter or sketch of which only the record of its deletion is left.
+/// The tombstone of a deleted counter or sketch.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct DeletedCount<W: Writer> {
     /// The writes that it holds.
     pub dots: Context<W>,
-    /// The writers that may count on from a total that it records, outside of a ledger.
+    /// The writers that may continue counting from a total recorded here, excluding totals retired into a ledger.
     pub writers: Vec<W>,
     pub has_ledger: bool,
     pub bytes: usize,
 }
 
-/// Takes the dot of a total, and that of its start record.
+/// A callback that receives the dot of a total and the dot of its start record.
 pub(crate) type ShowTotal<'a, W> = &'a mut dyn FnMut(&Dot<W>, Option<&Dot<W>>);
 
-/// The questions that counters and sketches both answer.
+/// Queries common to counters and sketches.
 pub(crate) trait Counts<W: Writer> {
     fn deleted(&self) -> Option<DeletedCount<W>>;
 
@@ -32,7 +33,7 @@ pub(crate) trait Counts<W: Writer> {
 
     fn each_total(&self, show: ShowTotal<'_, W>);
 
-    /// Whether a reset has recorded just this total.
+    /// Returns whether a reset has recorded exactly this total as removed.
     fn has_removed(&self, total: &Dot<W>) -> bool;
 }
 
@@ -48,14 +49,14 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
         self.each_count(&mut |counts| counts.each_total(show));
     }
 
-    /// Whether a reset has recorded just this total.
+    /// Returns whether a reset has recorded exactly this total as removed.
     pub fn has_removed(&self, total: &Dot<W>) -> bool {
         let mut is_removed = false;
         self.each_count(&mut |counts| is_removed = is_removed || counts.has_removed(total));
         is_removed
     }
 
-    /// Deletes content that has expired. Unlike a reset, it keeps no ledgers, and no earlier records of writers that are gone.
+    /// Deletes expired content. Unlike a reset, this also discards ledgers and the earlier records of departed writers.
     pub fn delete_expired(&mut self, pen: &mut Pen<'_, W>, is_gone: &dyn Fn(&W) -> bool) {
         for typed in &mut self.kinds {
             match typed {

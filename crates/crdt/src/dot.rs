@@ -1,4 +1,4 @@
-//! The identity of a write.
+//! Dots, which uniquely identify a write by its writer and sequence number, and the `Pen` that allocates them.
 
 use core::fmt::Debug;
 
@@ -44,8 +44,9 @@ impl<'a, W: Writer> Pen<'a, W> {
         (last < u64::MAX - (1 << 32)).then_some(Self { writer, last, context, may_forget: false })
     }
 
-    /// Writes counters and sketches so that a replica may forget them: a count gets a start record, and a reset keeps
-    /// no totals. Such a value must travel whole, or as a [`Change`](crate::Change).
+    /// Allows replicas to garbage collect the counters and sketches written with this pen: each total gets a start
+    /// record (its baseline), and a reset discards the totals. Such a value must be replicated in full or as a
+    /// [`Change`](crate::Change).
     #[doc(hidden)]
     pub fn allow_forgetting(&mut self) {
         self.may_forget = true;

@@ -1,4 +1,4 @@
-//! The largest or smallest value written.
+//! Max and min registers: CRDTs that keep the largest or smallest value written.
 
 use core::fmt::Debug;
 

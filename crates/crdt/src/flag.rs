@@ -1,4 +1,4 @@
-//! A flag that is on or off.
+//! Boolean CRDTs: enable-wins and disable-wins flags.
 
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::context::Context;

@@ -1,5 +1,5 @@
-//! Everything that a replica knows about one key of a store: a dotted version vector set (Preguiça et al., "Dotted
-//! Version Vectors", 2012) whose values may be any replicated value.
+//! The replicated state of one key: a dotted version vector set (Preguiça et al., "Dotted Version Vectors", 2012) that
+//! can hold any CRDT. A *dot* identifies a write by its writer and counter.
 //!
 //! A write covers all earlier writes of the key that its writer had seen. The *heads* are the writes that no other
 //! write covers. `past` records the covered writes that do not follow from the heads, as one counter per writer.
@@ -24,8 +24,8 @@ pub struct Keyed<W: Writer, T: Ord, E> {
     /// Last covered counter of writers without a head, ascending by writer.
     past: SmallVec<[(W, u64); 0]>,
     pub(crate) content: Content<W, T>,
-    /// Expiry time. After a join of concurrent writes it is the later one, or none if one of them does not expire.
-    /// A side without a visible value has no say in that.
+    /// The expiry time. Merging concurrent writes keeps the later time, or `None` if either write never expires. A
+    /// concurrent delete does not affect the expiry.
     pub expires: Option<E>,
 }
 
@@ -48,18 +48,18 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         Self { heads: SmallVec::from_iter([dot]), ..Self::default() }
     }
 
-    /// The statement that nothing is left of one write of the key, and nothing else.
+    /// Creates a state that only records that nothing remains of the write `dot`.
     pub fn gone(dot: &Dot<W>) -> Self {
         Self { past: SmallVec::from_iter([(dot.writer, dot.counter)]), ..Self::default() }
     }
 
-    /// A value without heads. No replica takes it, so it can carry other data in a list of keys.
+    /// Creates a value without heads. Replicas never store it, so it can carry other data in a list of keys.
     #[doc(hidden)]
     pub fn headless(dot: Dot<W>, value: T) -> Self {
         Self { content: Self::value(dot, Stamp::default(), value).content, ..Self::gone(&dot) }
     }
 
-    /// The state that `head` left, whose writer had seen the writes in `past`.
+    /// Creates the state after the write `head`, whose writer had seen the writes in `past`.
     pub(crate) fn of<'a>(head: Dot<W>, past: impl Iterator<Item = &'a Dot<W>>, content: Content<W, T>) -> Self
     where
         W: 'a,
@@ -95,7 +95,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         self.content.is_written()
     }
 
-    /// Whether no content is left, only the record of the deletion.
+    /// Returns whether the key is a tombstone, with no content left.
     pub fn is_deletion(&self) -> bool {
         self.content.is_empty()
     }
@@ -186,7 +186,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         context.insert_run(me, 1, last);
         let mut pen = Pen::new(me, &mut context)?;
         let result = change(&mut self.content, &mut pen);
-        // A change that only removes uses no dot in the content, but it is a write all the same.
+        // A pure removal adds no dot to the content, but still counts as a write.
         let counter = context.last(&me).max(last + 1);
         self.content.tidy();
         for head in core::mem::take(&mut self.heads) {
@@ -197,8 +197,8 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         Some((result, counter))
     }
 
-    /// Whether all heads are in `seen`, for a replica that does not hold them or holds the same ones. Writes made since
-    /// then cover this state, and bring the parts of it that are still live.
+    /// Returns whether all heads are in `seen`. A replica with that context has either the same heads or later writes,
+    /// which supersede this state and carry the parts of it that are still live.
     pub fn is_stale(&self, seen: &Context<W>) -> bool {
         !self.heads.is_empty() && self.heads.iter().all(|head| seen.contains(head))
     }
@@ -246,7 +246,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         self.prune(|_| false);
     }
 
-    /// Removes what is held here of a write. Another replica has seen that write and holds nothing of it.
+    /// Removes what remains of a write locally, because another replica has seen the write and retains none of it.
     fn lose(&mut self, dot: Dot<W>) {
         let mut gone = Context::new();
         gone.insert_run(dot.writer, dot.counter, dot.counter);
@@ -259,9 +259,10 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         }
     }
 
-    /// One of several concurrent heads, as held by a replica that has seen none of the others. This makes the cost of a
-    /// key with many siblings follow what the other side lacks. None if the key has one head, or holds more than a
-    /// register.
+    /// Extracts one of several concurrent heads, as a replica that has seen none of the others would store it. This
+    /// allows sending only the siblings that a peer is missing.
+    ///
+    /// Returns `None` if the key has a single head or contains anything other than a register.
     pub fn alone(&self, head: &Dot<W>) -> Option<Self> {
         let is_register = match self.content.as_register() {
             Some(register) => register.values().all(|(dot, ..)| self.is_head(dot)),

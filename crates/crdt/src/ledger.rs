@@ -1,11 +1,12 @@
-//! The totals of writers that are gone, in little space.
+//! The ledger: compact storage for the counter and sketch totals of departed writers.
 //!
-//! Any replica may move totals into the ledger, also on both sides of a partition. An entry keeps the hash of its writer,
-//! so a total that was moved twice counts once, and a later total of that writer counts only its rest.
+//! Any replica may move totals into the ledger, even on both sides of a partition. Entries are keyed by a hash of the
+//! writer, so a total that is moved twice counts once, and a later total from that writer only adds the difference.
 //!
-//! The entries of one move form a *batch*. An old batch is *folded* into one entry, which has the batch's id and joins a
-//! new batch. So two replicas that fold the same batch also count it once. They must find the same sum. That holds if both
-//! have all writes that were concurrent with the batch, and the age of the batch stands for that.
+//! Entries that are moved together form a *batch*. An old batch is *folded* (summed) into a single entry, which is
+//! keyed by the batch's id and added to a new batch, so it also counts once if two replicas fold it. Both must compute
+//! the same sum, which requires them to have all writes concurrent with the batch. This is assumed once the batch is
+//! old enough.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

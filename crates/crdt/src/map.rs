@@ -1,4 +1,4 @@
-//! A map whose values may be maps.
+//! An observed-remove map of CRDT values, which can be nested.
 
 use core::fmt::Debug;
 use core::marker::PhantomData;

@@ -23,12 +23,12 @@ impl<W: Writer, T: Clone> Register<W, T> {
         self.set_at(&pen.dot(), stamp, value);
     }
 
-    /// The same for a write that has its dot already.
+    /// Like `set`, for a write that already has a dot.
     pub(crate) fn set_at(&mut self, dot: &Dot<W>, stamp: Stamp, value: T) {
         self.written.replace(dot, (stamp, value));
     }
 
-    /// Writes all values anew, with their stamps.
+    /// Rewrites all values under new dots, keeping their stamps.
     #[doc(hidden)]
     pub fn renew(&mut self, pen: &mut Pen<'_, W>) {
         for (_, written) in core::mem::take(&mut self.written).iter() {
@@ -36,7 +36,7 @@ impl<W: Writer, T: Clone> Register<W, T> {
         }
     }
 
-    /// Puts other values in the places of those for which `change` returns one.
+    /// Replaces, in place, each value for which `change` returns `Some`.
     pub fn replace(&mut self, mut change: impl FnMut(&T) -> Option<T>) {
         for (_, value) in self.written.iter_mut() {
             if let Some(other) = change(value) {

@@ -1,4 +1,5 @@
-//! Moves writers that are gone out of the counters and sketches of a key, also within maps.
+//! Compacts a key's counters and sketches, including those nested in maps, by moving the totals of departed writers
+//! into a compact *ledger*.
 
 use core::fmt::Debug;
 
@@ -7,7 +8,8 @@ use crate::{Codec, Content, Pen, Typed, Value as _, Writer};
 
 #[doc(hidden)]
 impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
-    /// Moves totals into ledgers, and folds old ones. No value changes. Versions up to 0.1.3 cannot decode the result.
+    /// Moves totals into ledgers and sums up old batches, without changing any visible value. Versions up to 0.1.3
+    /// cannot decode the result.
     pub fn retire(&mut self, pen: &mut Pen<'_, W>, terms: &Retirement<'_, W>) {
         for typed in &mut self.kinds {
             match typed {
@@ -21,14 +23,14 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
         }
     }
 
-    /// Measures the totals of the writers that `selects` accepts, and the ledgers, in which it looks for `writer`.
+    /// Measures the ledgers and the totals of the writers chosen by `selects`, and checks whether `writer` is retired.
     pub fn census(&self, writer: &W, selects: &dyn Fn(&W) -> bool) -> Census {
         let mut census = Census::default();
         self.add_to(&mut census, writer, selects);
         census
     }
 
-    /// A deleted field gets no first ledger. That would hide the writers that must confirm its deletion.
+    /// A ledger is never created for a deleted field, because it would hide the writers that must confirm the deletion.
     fn may_retire(&self) -> bool {
         self.is_written() || self.has_ledger()
     }

@@ -1,12 +1,12 @@
-//! Writes the value of one content into another, as new writes.
+//! Copies the visible value of one `Content` into another as new writes.
 
 use core::fmt::Debug;
 
 use crate::{Codec, Content, Pen, Typed, Value as _, Writer};
 
 impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
-    /// Replaces this content by the value that `other` shows. The writes are those of `pen`, so `other` may come from
-    /// another time or another cluster. Of the siblings of a register only the latest is written.
+    /// Replaces this content with the visible value of `other`. All writes get new dots from `pen`, so `other` may come
+    /// from an earlier state or another cluster. If a register has concurrent values, only the latest is copied.
     pub fn rewrite(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
         self.reset(pen);
         other.kinds().for_each(|typed| self.write_typed(pen, typed));

@@ -1,4 +1,4 @@
-//! Quantiles of many numbers in little memory.
+//! A mergeable quantile sketch, which approximates a distribution in little memory.
 
 use gossip_collections::BTreeMap;
 
@@ -66,7 +66,7 @@ impl<W: Writer> Sketch<W> {
         }
     }
 
-    /// Number of recorded numbers.
+    /// Returns the number of recorded samples.
     pub fn count(&self) -> u128 {
         self.bins().values().sum()
     }

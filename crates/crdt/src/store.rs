@@ -1,4 +1,5 @@
-//! The dot store that all values are built on: it maps dots to what they wrote (DotFun in Almeida et al., section 7.2).
+//! The dot store underlying all CRDTs in this crate. It maps each dot (write id) to the value written (`DotFun` in
+//! Almeida et al., section 7.2).
 
 #[cfg(feature = "values")]
 use alloc::vec::Vec;

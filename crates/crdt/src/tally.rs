@@ -1,4 +1,4 @@
-//! One writer's part in a counter or a sketch.
+//! One writer's contribution to a counter or sketch: its latest total, and the total removed by resets.
 
 use crate::codec::{Codec, DecodeError, Reader};
 

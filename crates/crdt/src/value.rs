@@ -1,4 +1,4 @@
-//! The interface that all values share.
+//! The trait that all CRDTs implement.
 
 use core::fmt::Debug;
 
@@ -21,8 +21,8 @@ pub trait Value<W: Writer>: Clone + Codec + Debug + Default + PartialEq {
     /// caller joins the contexts after all values are joined.
     fn join(&mut self, seen: &Context<W>, other: &Self, theirs: &Context<W>);
 
-    /// The part that a replica that has seen `known` lacks. Joined there, it has the same effect as the whole value.
-    /// Its context must contain exactly the dots of this part and the removed ones, as in
+    /// Returns the delta for a replica that has seen `known`. Joining it there has the same effect as joining the whole
+    /// value. Its context must contain exactly the delta's dots and the removed ones, as in
     /// [`Causal::delta`](crate::Causal::delta).
     fn delta(&self, known: &Context<W>) -> Self;
 

@@ -1,4 +1,4 @@
-//! A `Change` has the same effect as the writer's whole key, at every replica that knows the base of the change.
+//! Tests that a `Change` (delta) has the same effect as the key's full state on any replica that has its dependencies.
 
 #![cfg(all(feature = "fast", feature = "values"))]
 

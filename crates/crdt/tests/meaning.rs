@@ -1,4 +1,4 @@
-//! The results of concurrent changes, for each kind of value.
+//! Tests of how each CRDT resolves concurrent changes.
 
 #![cfg(feature = "values")]
 
@@ -63,7 +63,7 @@ fn a_value_that_was_overwritten_does_not_come_back_with_an_old_message() {
 fn a_reset_takes_away_what_it_has_seen_and_nothing_else() {
     let mut both = two::<Counter<_>>(|counter, pen| counter.add(pen, 5));
     both[0].write(ANN, |counter, pen| counter.reset(pen));
-    // The first writer counts on, and knows nothing of the reset.
+    // The first writer keeps incrementing without having seen the reset.
     both[1].write(FIRST, |counter, pen| counter.add(pen, 3));
     both[1].write(BOB, |counter, pen| counter.add(pen, -1));
     meet(&mut both);

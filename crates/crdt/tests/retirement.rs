@@ -1,5 +1,5 @@
-//! A model check of counters whose writers are retired. It runs the real values, and compares each replica in each state
-//! with the set of additions that it has heard of.
+//! Model checks the compaction (*retirement*) of departed writers' counter totals, using the real implementation. In
+//! every state, each replica's value must match the increments that it has seen.
 
 #![cfg(feature = "values")]
 
@@ -13,12 +13,12 @@ use proptest::prelude::*;
 enum Step {
     Add(usize),
     Reset(usize),
-    /// Takes all other writers for gone, as in a partition.
+    /// Treats all other writers as departed, as in a partition.
     Retire(usize),
     Send(usize, usize),
-    /// The replica goes on as a new writer. After `Send` that is a clone.
+    /// The replica continues under a new writer id. After `Send`, this models a cloned member.
     Restart(usize),
-    /// The replicas below this index exchange all they have, and then the horizon passes.
+    /// The replicas below this index fully synchronise, and then the horizon (the age at which batches fold) elapses.
     Horizon(usize),
 }
 
@@ -184,7 +184,7 @@ fn a_reset_of_a_late_total_does_not_change_the_sum_of_a_batch() {
     assert!(World::after(3, &[&[Add(0)][..], &late_total, &concurrent_folds].concat()).is_exact());
 }
 
-/// The horizon is needed: a total of 3 does not tell how much of it a sum has.
+/// Shows why the horizon is needed: there is no way to tell how much of a late total is already in a folded sum.
 #[test]
 fn a_total_that_arrives_after_the_horizon_counts_its_known_part_again() {
     use Step::{Add, Horizon, Retire, Send};

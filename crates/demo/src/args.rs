@@ -1,4 +1,4 @@
-//! Options of the demonstration.
+//! Command-line options of `gossip demo`.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Conditions that a phase waits for, and how many of them hold at each member.
+//! Convergence checks that the demo's phases wait for, with progress counts per member.
 
 use gossip_core::broadcast::MessageId;
 use gossip_core::kv::Scope;

@@ -1,4 +1,4 @@
-//! Members of the demonstration, and the messages that they have delivered.
+//! Starts, kills and restarts the demo's in-process members, and tracks the messages that they deliver.
 
 use std::collections::HashSet;
 use std::net::SocketAddr;

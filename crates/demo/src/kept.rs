@@ -1,4 +1,4 @@
-//! A cluster that goes on working after the demonstration, for people to look at.
+//! `gossip demo --keep`: keeps the cluster running under load after the demo, so that users can inspect it.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -28,7 +28,7 @@ impl Kept {
         Ok(Self { contact: demo.fleet.mesh(0)?.local_addr(), cluster: demo.fleet.config.cluster.clone(), demo })
     }
 
-    /// Adds a worker that fails, passes a lock on, and takes one vote after the other.
+    /// Generates activity indefinitely: runs a worker that always fails, contends for a lock and holds repeated votes.
     ///
     /// # Errors
     /// If a member no longer runs.
@@ -47,7 +47,7 @@ impl Kept {
         let mut round = 0_u64;
         loop {
             round += 1;
-            // A vote that fails, as on a machine that slept, is followed by the next one.
+            // If a vote fails, for example after a system suspend, continue with the next one.
             _ = vote(&seats, round).await;
             sleep(PACE / 4).await;
         }

@@ -1,4 +1,4 @@
-//! `gossip demo` as a program of its own, which builds without the agent and the simulator.
+//! `gossip demo` as a standalone binary, which builds without the agent and the simulator.
 
 use std::process::ExitCode;
 

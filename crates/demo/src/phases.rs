@@ -1,4 +1,4 @@
-//! The phases that show members, keys and messages. Each one waits until all members agree, up to a time limit.
+//! Demo phases for membership, keys and messages. Each waits, with a timeout, for all members to converge.
 
 use std::time::Duration;
 
@@ -143,8 +143,8 @@ impl Demo {
         Begun { name, since: Instant::now(), bytes_before: self.fleet.bytes_sent(), limit }
     }
 
-    /// Waits until all conditions of the phase hold or none has been added for its time limit. So a slow machine only
-    /// takes longer. Checks again after every event of a member.
+    /// Waits until all conditions of the phase hold, rechecking after member events. The timeout resets on progress, so
+    /// a slow machine takes longer but does not fail.
     async fn wait(&mut self, begun: Begun, mut check: impl FnMut(&Fleet) -> Progress) -> Result<(), Failure> {
         let mut deadline = begun.deadline();
         let mut most_done = 0;

@@ -1,4 +1,4 @@
-//! Measurements of the demonstration.
+//! The demo's final report, with the duration and traffic of each phase.
 
 use serde_json::{Value, json};
 

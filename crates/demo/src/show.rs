@@ -1,4 +1,4 @@
-//! Live progress of the phases on standard error: what each does, a bar on a terminal, and its result.
+//! Prints each demo phase's description and result to standard error, with a progress bar on a terminal.
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::report::PhaseReport;
 pub(crate) struct Show {
     /// The bar of the current phase; `None` if standard error is not a terminal.
     bar: Option<ProgressBar>,
-    /// Whether a person reads along, and no script.
+    /// Whether to print explanations, which are meant for people rather than scripts.
     explains: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The phases that show tasks and the committee. Each one waits for its calls, up to a time limit.
+//! Demo phases for tasks and the committee. Each waits, with a timeout, for its API calls to complete.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout, timeout_at};
 use crate::checks::Progress;
 use crate::phases::{Begun, Demo};
 
-/// Number of members that have a seat, take the lock and vote. The first ones do.
+/// Number of committee seats. The first members fill them, and also acquire the lock and vote.
 pub(crate) const SEATS: usize = 5;
 /// The skill of the workers.
 pub const SKILL: &str = "shout";
@@ -22,7 +22,7 @@ const TASKS: usize = 100;
 /// Time that a task takes, and for which a lock is held.
 const BUSY: Duration = Duration::from_millis(20);
 
-/// Calls that run side by side.
+/// Calls that run concurrently.
 type Calls = JoinSet<Result<(), BoxError>>;
 
 impl Demo {
@@ -62,7 +62,7 @@ impl Demo {
         self.fleet.revive(victim).await
     }
 
-    /// Founds a committee. Its members take one lock in turn, each with a higher token than the one before.
+    /// Bootstraps a committee, whose members acquire one lock in turn with increasing fencing tokens.
     async fn pass_a_lock_on(&mut self) -> Result<(), Failure> {
         let begun = self.begin("lock", 30, "Five members form a committee, and hold one lock in turn.");
         let (seats, last_token) = (self.seats()?, Arc::new(AtomicU64::new(0)));

@@ -1,4 +1,4 @@
-//! The side that answers. It uses only the index, and handles each question on its own.
+//! The responder side of set reconciliation. It is stateless and answers each request from the index alone.
 
 use alloc::vec::Vec;
 
@@ -19,7 +19,7 @@ const LEAST: u32 = 32;
 /// Maximum size of a set that is listed whole if at least an eighth of it seems to differ.
 const LIST_ALL: u32 = 1024;
 #[cfg(feature = "fast")]
-/// Minimum number of differences for which the session first checks whether they lie together.
+/// Minimum number of differences at which the session first checks whether they are clustered.
 const MANY: u32 = 32;
 
 #[cfg(feature = "fast")]
@@ -30,11 +30,11 @@ pub(crate) fn cells_for(differences: u32) -> u32 {
 }
 
 impl<K: AsRef<[u8]>> Index<K> {
-    /// Writes the answer to a question of a [`Session`](crate::Session) into `buf`, and returns its length. Zero if the
-    /// buffer is too short. Some 300 bytes are always enough.
+    /// Writes the response to a request from a [`Session`](crate::Session) into `buf`. Returns its length, or zero if
+    /// the buffer is too short. About 300 bytes is always enough.
     ///
     /// # Errors
-    /// If the bytes are not a valid question.
+    /// If the bytes are not a valid request.
     pub fn answer(&self, question: &[u8], buf: &mut [u8]) -> Result<usize, DecodeError> {
         let mut to = Writer::new(buf);
         let written = match Question::decode(question)? {
@@ -100,7 +100,7 @@ impl<K: AsRef<[u8]>> Index<K> {
         to.u8(3)?;
         to.bytes(&nonce.to_be_bytes())?;
         for (at, ask) in asks.iter().enumerate() {
-            // The session asks again about ranges that had no room.
+            // The session requests ranges again if they did not fit.
             if self.write_part(to, salt, u32::from(most), ask, at == 0).is_err() {
                 break;
             }

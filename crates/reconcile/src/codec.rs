@@ -8,8 +8,7 @@ use gossip_collections::{Cursor, varint};
 use crate::cell::{CELL_BYTES, Cell};
 use crate::range::{BOUND_BYTES, KeyRange};
 
-/// The reason why a message of a comparison could not be decoded. Packets and the values of `gossip-crdt` have errors of
-/// their own.
+/// An error decoding a reconciliation message. Packets and `gossip-crdt` values have their own error types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DecodeError {
@@ -91,7 +90,7 @@ impl<'a> Writer<'a> {
         tags.iter().try_for_each(|tag| self.bytes(&tag.to_be_bytes()))
     }
 
-    /// The length shared with the bound before, and the rest. A missing bound is one zero byte.
+    /// Writes a bound, prefix-compressed against the previous one. An absent bound is a single zero byte.
     pub(crate) fn bound(&mut self, before: &[u8], bound: Option<&[u8]>) -> Result<(), NoSpace> {
         let Some(bound) = bound else { return self.u8(0) };
         let shared = before.iter().zip(bound).take_while(|(a, b)| a == b).count();

@@ -1,4 +1,4 @@
-//! The results of a comparison, and the requests that follow from them.
+//! The differences that reconciliation finds, and the requests that fetch the differing items from the peer.
 
 use alloc::vec::Vec;
 
@@ -59,7 +59,7 @@ const ONLY: u64 = 1;
 const REST: u64 = 2;
 
 impl<K: AsRef<[u8]>> Index<K> {
-    /// The items here that the other side lacks or has in another version.
+    /// Returns the local items that the peer is missing or has in a different version.
     pub fn ours<'a>(&'a self, found: &'a Found) -> impl Iterator<Item = Slot> + 'a {
         let (hash, rest) = match found {
             Found::Key { hash, .. } => (Some(self.with_hash(*hash)), None),
@@ -96,8 +96,8 @@ impl<K: AsRef<[u8]>> Index<K> {
         hash.into_iter().flatten().chain(range.into_iter().flatten())
     }
 
-    /// The difference in the key with this hash, whose version there exceeds the one here by `change`. None if that is
-    /// not a valid version, because several keys were taken for one.
+    /// Returns the difference for the key with this hash, whose remote version is the local one plus `change`. Returns
+    /// `None` if that is not a valid version, which means that several keys were mistaken for one.
     pub(crate) fn found_key(&self, hash: KeyHash, change: u64) -> Option<Found> {
         let (mut keys, mut there) = (0, change);
         for slot in self.with_hash(hash) {
@@ -128,7 +128,8 @@ impl<K: AsRef<[u8]>> Index<K> {
 }
 
 impl Want {
-    /// Writes as many requests from the front as fit. Returns their number and length. One takes at most 460 bytes.
+    /// Encodes as many of the leading requests as fit, and returns their count and total length in bytes. Each request
+    /// needs at most 460 bytes.
     pub fn write(wants: &[Self], buf: &mut [u8]) -> (usize, usize) {
         let (mut to, mut written, mut before): (_, _, &[u8]) = (Writer::new(buf), 0, &[]);
         while let Some(want) = wants.get(written) {

@@ -1,4 +1,4 @@
-//! The set of keys and versions to compare, with sums that are always up to date.
+//! The index of keys and versions to reconcile, with incrementally maintained fingerprints.
 
 use core::num::NonZeroU64;
 

@@ -1,4 +1,4 @@
-//! Keyed hashes of keys and versions, which cells sum up.
+//! Keyed hashes of keys and versions, from which fingerprints and IBLT cells are computed.
 
 use core::fmt;
 use core::hash::Hasher as _;
@@ -88,7 +88,7 @@ impl KeyHash {
     }
 }
 
-/// The 32 bits of a version shown in lists. The salt changes them, so no collision lasts.
+/// Returns the 32-bit tag that represents a version in lists. It is salted so that collisions do not persist.
 pub(crate) fn tag(version: u64, salt: u8) -> u32 {
     (field::mul(version, u64::from(salt) << 32 | 0x9e37_79b1) >> 16) as u32
 }

@@ -1,8 +1,8 @@
 #![doc = include_str!("../README.md")]
 //!
 //! # Where to begin
-//! Both sides keep an [`Index`]. The asking side runs a [`Session`], which reports each difference as [`Found`]. A
-//! [`Want`] requests the other side's part of it.
+//! Both sides keep an [`Index`]. The initiator runs a [`Session`], which reports each difference as a [`Found`]. A
+//! [`Want`] requests the corresponding items from the peer.
 #![no_std]
 #![deny(missing_docs, unreachable_pub)]
 #![forbid(unsafe_code)]

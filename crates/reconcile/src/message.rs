@@ -1,4 +1,5 @@
-//! Messages. Each is complete in itself, bounded by the buffer that it is written to, and read without any state.
+//! The wire format of reconciliation requests (*questions*) and responses (*answers*). Each message is self-contained,
+//! fits the buffer that it is written to, and is decoded without any state.
 //!
 //! ```text
 //! question  summary   0 salt items cell [strata, if more than 48 items]
@@ -13,7 +14,7 @@
 //!           list  1   tag (4) of each item of the range after the first `skip`, in the order of the keys
 //!           cut   2   an incomplete list
 //! ```
-//! A cell takes 12 bytes. A range is two bounds. A bound is the length shared with the one before, and the rest.
+//! An IBLT cell takes 12 bytes. A range is two bounds, each prefix-compressed against the previous bound.
 
 use alloc::vec::Vec;
 

@@ -120,7 +120,7 @@ impl PendingRanges {
         if result.is_ok() && !parts.is_empty() {
             result = Err(DecodeError::TrailingBytes);
         }
-        // Unanswered ranges had no room in the answer. Ask again.
+        // Request the ranges that did not fit in the response again.
         asked.rev().for_each(|left| self.push(left));
         result.map(|()| Some(different))
     }
@@ -189,7 +189,7 @@ impl PendingRanges {
         }
     }
 
-    /// Compares the sum of a range here, `ours`, with `cell`, the sum there. Returns whether they differ.
+    /// Returns whether a range's local sum, `ours`, differs from the peer's sum, `cell`.
     fn compare<K: AsRef<[u8]>>(
         &mut self,
         index: &Index<K>,

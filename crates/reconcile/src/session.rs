@@ -1,4 +1,5 @@
-//! The side that asks. It chooses the cheapest way to find the differences, and only it keeps state.
+//! The initiator side of set reconciliation. It holds all session state and chooses the cheapest way to find the
+//! differences.
 
 #[cfg(feature = "fast")]
 use alloc::vec::Vec;
@@ -20,14 +21,14 @@ use crate::range::KeyRange;
 use crate::sketch::peel;
 
 #[cfg(feature = "fast")]
-/// Maximum number of changes to the other side's set while its cells are fetched, before ranges replace them.
+/// How often the peer's set may change while its cells are being fetched before the session falls back to ranges.
 const RESTARTS: u32 = 3;
 #[cfg(feature = "fast")]
-/// Maximum number of different parts, of the sixteen of a set, for which differences may lie together.
+/// Differences may be clustered if at most this many of the set's sixteen parts differ.
 const FEW_PARTS: usize = 12;
 #[cfg(feature = "fast")]
-/// Minimum number of differences per different part for that. To confirm it, such a part is split: fewer than
-/// `HALF_OF_PARTS` of its parts differ.
+/// Minimum number of differences per differing part to suspect clustering. To confirm it, one such part is split, and
+/// fewer than `HALF_OF_PARTS` of its subranges must differ.
 const MANY_IN_PART: usize = 16;
 #[cfg(feature = "fast")]
 const HALF_OF_PARTS: usize = 8;
@@ -38,10 +39,12 @@ const HALF_OF_PARTS: usize = 8;
 /// poll_question --> (lost, twice, late) --> Index::answer --> (lost, twice, late) --> handle_answer
 ///                                                                                     poll_found
 /// ```
-/// The session first asks for a summary, which shows whether the sets are equal, or identifies the different key if
-/// there is only one. Then it asks for cells of a rateless IBLT or, if differences lie together or are too many, for
-/// ranges of keys, their parts, and lists. Any message may be lost, repeated or late: call [`Self::retry`] after a
-/// while without answers. Both indices may change meanwhile. This comparison or the next one finds such changes.
+/// The session starts with a summary, which shows whether the sets are equal and identifies the key if only one
+/// differs. It then requests rateless IBLT cells or, if the differences are clustered or too numerous, compares key
+/// ranges by splitting and listing them.
+///
+/// Messages may be lost, duplicated or delayed, so call [`Self::retry`] if no response arrives in time. Both indices
+/// may change during a session. Such changes are found by this session or the next.
 #[derive(Debug)]
 pub struct Session {
     salt: u8,
@@ -69,7 +72,7 @@ enum Phase {
         is_asked: bool,
     },
     #[cfg(feature = "fast")]
-    /// Splits one part of the set to see whether differences lie together. Those found so far wait in `found`.
+    /// Splits one part of the set to test whether differences are clustered. `found` buffers the results so far.
     Probe {
         cells: Cells,
         found: VecDeque<Found>,
@@ -96,8 +99,8 @@ struct Cells {
 }
 
 impl Session {
-    /// Starts a comparison. The seed must be random: it keeps out answers to other comparisons, and makes sure that
-    /// hashes that collide now do not collide in the next one.
+    /// Starts a comparison. The seed must be random, because it filters out responses to other sessions and prevents
+    /// hash collisions from recurring in the next one.
     pub fn new(seed: u32) -> Self {
         let [salt, _, nonce @ ..] = seed.to_be_bytes();
         Self {
@@ -109,8 +112,8 @@ impl Session {
         }
     }
 
-    /// Writes the next question into `buf`, which must have at least 508 bytes, and returns its length. Several
-    /// questions may be open at once. None if the session waits for answers, or has nothing left to ask.
+    /// Writes the next request into `buf`, which must hold at least 508 bytes, and returns its length. Several requests
+    /// may be in flight. Returns `None` if the session is waiting for responses or has nothing left to request.
     pub fn poll_question<K: AsRef<[u8]>>(&mut self, index: &Index<K>, buf: &mut [u8]) -> Option<usize> {
         let room = buf.len();
         let mut to = Writer::new(buf);
@@ -131,10 +134,10 @@ impl Session {
         question.write(&mut to).ok().map(|()| to.len())
     }
 
-    /// Handles an answer. Ignores answers that belong to no open question.
+    /// Handles a response, ignoring it if it matches no outstanding request.
     ///
     /// # Errors
-    /// If the bytes are not a valid answer. The valid part before the error may have been used.
+    /// If the bytes are not a valid response. The valid part before the error may have been used.
     pub fn handle_answer<K: AsRef<[u8]>>(&mut self, index: &Index<K>, answer: &[u8]) -> Result<(), DecodeError> {
         match (Answer::decode(answer)?, &mut self.phase) {
             (Answer::Equal, Phase::Summary { .. }) => {
@@ -164,7 +167,7 @@ impl Session {
         Ok(())
     }
 
-    /// Repeats all unanswered questions.
+    /// Schedules all outstanding requests for retransmission.
     pub fn retry(&mut self) {
         match &mut self.phase {
             Phase::Summary { is_asked } => *is_asked = false,

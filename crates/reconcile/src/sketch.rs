@@ -1,4 +1,7 @@
-//! The row of cells kept for a set, each over fewer keys than the one before, and the decoding of their differences.
+//! A set's rateless invertible Bloom lookup table (IBLT), and the peeling decoder that recovers the differing keys.
+//!
+//! The table is a sequence of cells, each covering fewer keys than the previous one. "The paper" below is Yang et al.,
+//! "Practical Rateless Set Reconciliation", SIGCOMM 2024.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! Storage that keeps each item under a fixed number.
+//! A slab that stores each item of an index under a stable slot number.
 
 use alloc::vec::Vec;
 use core::num::NonZeroU64;
@@ -6,8 +6,8 @@ use core::num::NonZeroU64;
 use crate::cell::Cell;
 use crate::item::KeyHash;
 
-/// The place of an item in an [`Index`](crate::Index), valid until the item is removed. Data of the item can be kept in
-/// a `Vec` at the same number. Later items reuse the slots of removed ones.
+/// The position of an item in an [`Index`](crate::Index), valid until the item is removed. You can use it to index a
+/// `Vec` of associated data. Slots of removed items are reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(pub(crate) u32);
 

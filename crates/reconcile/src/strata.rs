@@ -47,8 +47,8 @@ impl Strata {
 const STEPS: usize = 32;
 
 #[cfg(feature = "fast")]
-/// ln p and ln (1 - p) in units of 1/256. p = (1 - exp(-x)) / 2 is the probability that a parity differs if x = 2^(i/2
-/// - 16) different keys are expected to map to it.
+/// `ln(p)` and `ln(1 - p)` in units of 1/256, where `p = (1 - exp(-x)) / 2` is the probability that a parity differs if
+/// `x = 2^(i/2 - 16)` differing keys are expected to map to it.
 const LIKELIHOOD: [(i16, i16); 42] = [
     (-3017, 0),
     (-2928, 0),

@@ -1,4 +1,4 @@
-//! Sums over several items.
+//! The item count and additive fingerprint of a key range.
 
 use crate::cell::Cell;
 

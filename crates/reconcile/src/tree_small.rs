@@ -1,4 +1,5 @@
-//! The order of the keys without the feature `fast`: a sorted list of slots, scanned for each sum. It suits small sets.
+//! A compact replacement for the B+-tree, used without the `fast` feature. It keeps a sorted list and scans it for each
+//! range fingerprint, which suits small sets.
 
 use alloc::vec::Vec;
 

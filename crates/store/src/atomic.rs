@@ -1,4 +1,4 @@
-//! Files that are replaced as a whole or not at all, and new names that survive a loss of power.
+//! Atomic, durable file replacement: write a temporary file, sync it, rename it and sync the directory.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write as _};
@@ -11,14 +11,14 @@ pub fn write(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     write_with(folder, name, |file| file.write_all(bytes))
 }
 
-/// As [`write()`], with a function that writes the file, and may read it.
+/// Like [`write()`], but calls `content` to write the file, which is also open for reading.
 pub fn write_with(folder: &Path, name: &str, content: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     drop(prepare(folder, name, content)?);
     replace(folder, name)
 }
 
-/// As [`write()`], for a folder that has files of others. `write` uses `NAME.new`, and this touches no file but `path`.
-/// A crash may leave a hidden temporary file behind.
+/// Like [`write()`], but safe in a directory that contains unrelated files, where `write` could overwrite an existing
+/// `NAME.new`. A crash may leave a hidden temporary file behind.
 pub fn write_among_others(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let (temporary, mut file) = create_beside(path)?;
     let written = file.write_all(bytes).and_then(|()| file.sync_all());
@@ -58,7 +58,7 @@ pub(crate) fn prepare(
     let mut file = for_owner().read(true).create(true).truncate(true).open(&temporary)?;
     if let Err(error) = content(&mut file).and_then(|()| file.sync_all()) {
         drop(file);
-        // On a full disk, half a file must not take up the room that others need.
+        // Remove the partial file so that it does not waste space on a full disk.
         let _ = fs::remove_file(&temporary);
         return Err(error);
     }
@@ -76,13 +76,13 @@ fn temporary(folder: &Path, name: &str) -> PathBuf {
     folder.join(format!("{name}.new"))
 }
 
-/// Syncs the folder that holds `path`. A new name is on disk only after that.
+/// Syncs the parent directory of `path`, which makes the file's creation or rename durable.
 pub fn sync_name(path: &Path) -> io::Result<()> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     sync_folder(folder)
 }
 
-/// Never fails, because only some file systems of Windows can sync a folder.
+/// Ignores errors, because only some Windows file systems can sync a directory.
 #[cfg(windows)]
 fn sync_folder(folder: &Path) -> io::Result<()> {
     use std::os::windows::fs::OpenOptionsExt as _;
@@ -98,13 +98,13 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
 #[cfg(not(windows))]
 fn sync_folder(folder: &Path) -> io::Result<()> {
     match File::open(folder) {
-        // A folder may be open for writing only.
+        // We may have write permission on the directory but no read permission.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
         folder => folder?.sync_all(),
     }
 }
 
-/// Creates a folder for its owner alone, with the missing folders above it, and syncs their names.
+/// Durably creates a directory and any missing parents. On Unix, only the owner can access them.
 #[cfg(all(any(unix, windows), feature = "data-dir"))]
 pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
     let new: Vec<_> = folder.ancestors().take_while(|folder| !folder.exists()).collect();

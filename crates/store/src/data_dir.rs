@@ -1,5 +1,6 @@
-//! The data directory, by which a member outlives its process: its identity, its generation, its keys and its member
-//! list.
+//! The data directory, which persists a member's identity, keys and member list across restarts.
+//!
+//! It also stores the member's *generation*, a number that increases with every start.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -24,19 +25,18 @@ const LOCK: &str = "lock";
 const IDENTITY: &str = "identity.json";
 const STATE: &str = "state.bin";
 const CLUSTER: &str = "cluster";
-/// A copy of the cluster's identity. The released format of `cluster` has no room for a checksum.
+/// A verifiable copy of the cluster id, needed because the released format of `cluster` has no checksum.
 const CLUSTER_MARK: &str = "cluster.mark";
-/// The first generation that had the folder.
+/// The file that records the first generation to use this directory.
 const CREATED: &str = "created.mark";
 
-/// Writes are refused when the disk has fewer free bytes than this. That is before it is really full, so that a write
-/// is refused as a whole.
+/// Minimum free disk space in bytes. Writes are rejected below this threshold so that they do not fail halfway.
 const RESERVE: u64 = 1 << 20;
 
 /// Size of the pieces in which the snapshot is read, in bytes.
 const PIECE: usize = 256 << 10;
 
-/// An open data directory. No other agent can open it as long as this lives.
+/// An open data directory. It is locked against other agents until this value is dropped.
 #[derive(Debug)]
 pub struct DataDir {
     folder: PathBuf,
@@ -49,25 +49,26 @@ pub struct DataDir {
     _lock: Lock,
 }
 
-/// The content of the folder, for the generation that begins now.
+/// The state loaded from the data directory at startup.
 #[derive(Debug)]
 pub struct Start {
     /// The name of the member.
     pub name: String,
-    /// Its id, and the generation of this generation.
+    /// The member's id and its new generation.
     pub identity: Identity,
     /// The identity of the member's cluster, if it was ever in one.
     pub cluster: Option<u64>,
-    /// Whether there was a snapshot that is missing now.
+    /// Whether a previously written snapshot is missing.
     pub state_missing: bool,
     /// The journal. It has all changes since the snapshot, and perhaps older ones.
     pub journal: Journal,
 }
 
 impl DataDir {
-    /// Opens the folder, or creates it, and begins a new generation in it. The new generation is higher than all
-    /// before, and on disk when this returns. `name` is the name that the user gave. Without one, a new folder takes
-    /// `otherwise`.
+    /// Opens or creates the directory and starts a new generation, which is higher than all previous ones and is
+    /// durable when this returns.
+    ///
+    /// `name` is the member name given by the user. If it is `None`, a new directory gets its name from `otherwise`.
     pub fn open(
         folder: &Path,
         name: Option<&str>,
@@ -101,18 +102,18 @@ impl DataDir {
         dir.write(IDENTITY, &record.encode())?;
         cluster.map(|cluster| dir.mark_cluster(cluster)).transpose()?;
         dir.generation.store(record.generation, Ordering::Relaxed);
-        // The journal removes its first batches only when a snapshot holds them, so there was one.
+        // The journal only drops batches that a snapshot covers, so a snapshot must have existed.
         let state_missing = !has_state && journal.numbers().0 > 1;
         let identity = Identity::new(NodeId::from_name(&record.name), record.generation);
         Ok((dir, Start { name: record.name, identity, cluster, state_missing, journal }))
     }
 
-    /// The first generation that is known to have had this folder.
+    /// Returns the first generation known to have used this directory.
     pub fn first_generation(&self) -> u64 {
         self.first_generation
     }
 
-    /// Reads the first generation, or writes it. Without a valid mark the folder only counts as younger than it is.
+    /// Reads or initialises the first generation. A missing or corrupt file only makes the directory appear newer.
     fn mark_creation(&self, last: Option<u64>, present: u64) -> Result<u64, Error> {
         if let (Some(_), Ok(Some(first))) = (last, mark::read(&self.folder.join(CREATED))) {
             return Ok(u64::from_be_bytes(first));
@@ -147,7 +148,7 @@ impl DataDir {
     ) -> Result<(), Error> {
         let cluster = cluster.unwrap_or_default();
         if self.cluster.load(Ordering::Relaxed) != cluster {
-            // The old mark goes first, so that a crash never leaves two files that differ.
+            // Remove the old copy first, so that a crash never leaves the two files inconsistent.
             let mark = self.folder.join(CLUSTER_MARK);
             if mark.exists() {
                 let removed = fs::remove_file(&mark).and_then(|()| atomic::sync_name(&mark));
@@ -165,8 +166,8 @@ impl DataDir {
             .map_err(|error| Error::cannot("write", &self.folder.join(STATE), &error))
     }
 
-    /// Checks that the folder, its identity and its journal are still in their place. Writes to removed files succeed,
-    /// and are lost at the next start.
+    /// Checks that the directory, the identity file and the journal still exist. Writes to a deleted file would
+    /// succeed, but be lost on restart.
     pub fn check_present(&self) -> Result<(), Error> {
         self.presence.check(&[IDENTITY, journal::JOURNAL_FILE])
     }
@@ -176,9 +177,9 @@ impl DataDir {
         system::free_bytes(&self.folder)
     }
 
-    /// Checks that the disk has room for writes.
+    /// Checks that the disk has enough free space to accept writes.
     pub fn check_room(&self) -> Result<(), Error> {
-        // If the file system does not report its size, a full disk shows at the write itself.
+        // If the file system does not report its size, a full disk is only detected when a write fails.
         let Some(free) = self.free_bytes().filter(|free| *free < RESERVE) else { return Ok(()) };
         let (folder, free) = (self.folder.display(), free / 1024);
         let message =
@@ -191,19 +192,19 @@ impl DataDir {
         size(&self.folder)
     }
 
-    /// Size of the keys, of the committee's log and of one [`Part`](crate::Part). Unlike [`Self::bytes`] it stays cheap
-    /// in a folder with many foreign files.
+    /// Returns the combined size of the keys, the committee log and one [`Part`](crate::Part). Unlike [`Self::bytes`],
+    /// this stays cheap if the directory contains many unrelated files.
     pub fn data_bytes(&self, part: &str) -> u64 {
         let files = [STATE, journal::JOURNAL_FILE, crate::log::FILE].map(|name| fs::metadata(self.folder.join(name)));
         files.iter().flatten().map(fs::Metadata::len).sum::<u64>() + size(&self.folder.join(part))
     }
 
-    /// The error for a journal that the node refuses.
+    /// Returns the error for a journal that the node cannot restore.
     pub fn damaged_journal(&self, reason: impl std::fmt::Display) -> Error {
         journal::refused(&self.folder, &reason.to_string())
     }
 
-    /// The error for a snapshot that the node refuses.
+    /// Returns the error for a snapshot that the node cannot restore.
     pub fn damaged_state(&self, reason: impl std::fmt::Display) -> Error {
         let file = self.folder.join(STATE);
         Error::damaged(&file, reason).hint(
@@ -229,11 +230,10 @@ impl DataDir {
         Ok(last)
     }
 
-    /// Begins the next generation, with a generation above the last one and above any that the journal's writes show.
+    /// Chooses a generation higher than both the previous one and any found in the journal.
     fn next_life(&self, last: Record, written: Option<u64>, now_ms: u64) -> Result<Record, Error> {
         let newest = last.generation.max(written.unwrap_or(0));
-        // The generation is not below the clock either: a generation without this folder took its generation from the
-        // clock.
+        // Use at least the wall-clock time, because a run without this directory derives its generation from it.
         let generation = newest.checked_add(1).map(|next| next.max(now_ms)).ok_or_else(|| {
             let file = self.folder.join(IDENTITY);
             Error::damaged(&file, "its generation is the highest possible one")
@@ -284,7 +284,7 @@ fn size(folder: &Path) -> u64 {
     entries.flat_map(of).sum()
 }
 
-/// Closes the folder's files to other users, since keys can hold secrets.
+/// Removes other users' access to the directory's files, since the stored keys can contain secrets.
 fn close_to_others(folder: &Path) -> Result<(), Error> {
     for file in [LOCK, IDENTITY, STATE, CLUSTER].iter().chain(&journal::FILES).map(|name| folder.join(name)) {
         system::close_to_others(&file).map_err(|error| Error::cannot("restrict access to", &file, &error))?;
@@ -303,7 +303,7 @@ fn lock(folder: &Path) -> Result<Lock, Error> {
     Ok(lock)
 }
 
-/// The process id of the holder is a courtesy. The message is clear without it.
+/// Returns the error for a locked directory, including the holder's process id if it is known.
 fn in_use(folder: &Path, holder: &str) -> Error {
     let process = if holder.is_empty() { String::new() } else { format!(" (process {holder})") };
     let message = format!("another agent{process} uses the data directory {}", folder.display());

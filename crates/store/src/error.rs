@@ -1,4 +1,4 @@
-//! The error of this crate.
+//! The error type for data directory operations.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
@@ -11,9 +11,9 @@ pub struct Error {
     pub kind: ErrorKind,
     /// The file or directory.
     pub path: PathBuf,
-    /// A sentence for the user. It names the path.
+    /// A user-facing message that includes the path.
     pub message: String,
-    /// The next step for the user.
+    /// A suggestion for resolving the problem.
     pub hint: Option<String>,
 }
 
@@ -21,15 +21,15 @@ pub struct Error {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// A file is missing, or does not hold what was written.
+    /// A file is missing or corrupt.
     Damaged,
-    /// The disk, a quota or a limit on the size of files leaves no room.
+    /// The disk is full, or a quota or file size limit has been reached.
     Full,
     /// Another process has the data directory open.
     InUse,
     /// The data directory belongs to a member with another name.
     WrongName,
-    /// The system refused a call for another reason.
+    /// Any other I/O error.
     Io,
 }
 
@@ -49,7 +49,7 @@ impl Error {
         Self::new(ErrorKind::Damaged, path, format!("{} is damaged: {reason}", path.display()))
     }
 
-    /// The error for a call that the system refused.
+    /// Converts an I/O error, adding the operation, the path and a hint.
     pub(crate) fn cannot(what: &str, path: &Path, error: &io::Error) -> Self {
         let message = format!("cannot {what} {}: {error}", path.display());
         match error.kind() {

@@ -1,4 +1,4 @@
-//! The identity file: JSON that people can read, with a checksum against flipped bits.
+//! The identity file, which stores a member's name, id and generation as human-readable JSON with a checksum.
 
 use gossip_core::NodeId;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// The format of the data directory. Versions up to 0.1.1 write 1, and refuse any other.
 const FORMAT: u32 = 2;
 
-/// The name of the folder's member, and the generation of its newest generation.
+/// The member's name and its latest generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) name: String,
@@ -49,7 +49,7 @@ impl Record {
     }
 }
 
-/// The checksum: eight bytes of the hash that also makes ids from names. That is plenty against accidents.
+/// Computes the checksum: eight bytes of the hash used for member ids, enough to detect accidental corruption.
 fn check(format: u32, name: &str, generation: u64) -> String {
     NodeId::from_name(&format!("{format} {name} {generation}")).to_string()[..16].to_string()
 }

@@ -1,10 +1,10 @@
-//! Direct messages that nobody has read yet.
+//! Persistence for unread direct messages.
 //!
 //! ```text
 //! inbox         a line for each message: the sender's id and the data, in hexadecimal digits
 //! inbox.mark    the checksums of `inbox` before and after its last write, 8 bytes each
 //! ```
-//! The mark is synced first, so one of its checksums holds after a crash. Version 0.1.2 has no mark.
+//! `inbox.mark` is synced first, so one of its checksums matches after a crash. Version 0.1.2 does not write it.
 
 use std::path::Path;
 
@@ -19,7 +19,7 @@ const MARK: &str = "inbox.mark";
 const HINT: &str = "restore it from a backup, or move it away to start without the unread messages; if version 0.1.2 \
                     has written it last, remove inbox.mark instead";
 
-/// Reads the sender and the data of each message, the oldest first. A folder without the file has none.
+/// Reads the sender and payload of each message, oldest first. Returns an empty list if the file does not exist.
 ///
 /// # Errors
 /// If the file cannot be read, or its checksum does not match.
@@ -40,7 +40,7 @@ pub fn read(folder: &Path) -> Result<Vec<(NodeId, Vec<u8>)>, Error> {
     }
     let text = String::from_utf8_lossy(&bytes);
     let messages: Vec<_> = text.lines().filter_map(decode).collect();
-    // Only a file of 0.1.2 can have such lines, and that version starts without them.
+    // Only files written by 0.1.2 can contain malformed lines, and that version skips them too.
     if let damaged @ 1.. = text.lines().count() - messages.len() {
         tracing::error!("{damaged} lines of {} are damaged, and left out", path.display());
     }
@@ -56,7 +56,7 @@ fn mark_expects_messages(folder: &Path) -> bool {
 /// Replaces the messages. They are on disk when this returns.
 ///
 /// # Errors
-/// If the disk refuses. The file is unchanged then.
+/// If an I/O operation fails. The file is replaced atomically, so it is never partially written.
 pub fn write<'a>(folder: &Path, messages: impl IntoIterator<Item = (NodeId, &'a [u8])>) -> Result<(), Error> {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let mut lines = Vec::new();
@@ -75,7 +75,7 @@ pub fn write<'a>(folder: &Path, messages: impl IntoIterator<Item = (NodeId, &'a 
     atomic::write(folder, FILE, &lines).map_err(|error| Error::cannot("write", &path, &error))?;
 
     if before.is_empty() {
-        // An empty file is a loss from now on. The messages are saved even if the mark cannot say so.
+        // From now on, an empty file indicates data loss. The messages are saved even if this update fails.
         _ = mark.set(&[sum, sum].concat());
     }
     Ok(())

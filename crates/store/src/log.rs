@@ -1,8 +1,9 @@
-//! The committee's log, `committee.log`, and its synced length, `committee.mark`.
+//! Storage for the committee's consensus log, `committee.log`. A *mark* file, `committee.mark`, records the log's
+//! synced length so that truncation can be detected.
 //!
-//! Version 0.1.1 replaces the log and knows no mark. So the mark also holds the first bytes of its log, and says
-//! nothing about a log that begins otherwise. Those bytes belong to the first record and include its checksum, so the
-//! committee notices damage to them by itself.
+//! Version 0.1.1 replaces the log without updating the mark. The mark therefore also stores the log's first bytes, and
+//! is ignored if they do not match. Those bytes include the first record's checksum, so the committee still detects
+//! corruption in them.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Seek as _, SeekFrom, Write as _};
@@ -15,7 +16,7 @@ use crate::mark::{self, Mark};
 pub(crate) const FILE: &str = "committee.log";
 const MARK: &str = "committee.mark";
 
-/// The first bytes of a log, filled up with zeros.
+/// The first bytes of a log, padded with zeros.
 type Head = [u8; 16];
 
 /// The committee's log, open for writing.
@@ -34,8 +35,8 @@ pub struct Log {
 pub struct Logged {
     /// The whole file.
     pub bytes: Vec<u8>,
-    /// The length that is known to have been synced, or 0 if it is unknown. A log whose whole records end before this
-    /// length is damaged or cut short. A bad record after it may be a torn last write.
+    /// The length known to have been synced, or 0 if unknown. If the valid records end before this offset, the log is
+    /// corrupt or truncated. An invalid record after it may just be a torn final write.
     pub synced: usize,
 }
 
@@ -68,7 +69,7 @@ impl Log {
     /// a torn write must be replaced first.
     ///
     /// # Errors
-    /// If the disk refuses. Repeat the write then, or replace the log.
+    /// If an I/O operation fails. You can then retry the write or replace the log.
     pub fn write(&mut self, bytes: &[u8], replace: bool) -> Result<(), Error> {
         let written = match self.len {
             Some(len) if len > 0 && !replace => self.append(len, bytes),
@@ -107,7 +108,7 @@ impl Log {
         Ok(())
     }
 
-    /// Opens the log at this length, and cuts off what a failed write has left.
+    /// Opens the log for appending at `len`, truncating any data left by a failed write.
     fn open_at(&self, len: u64) -> io::Result<File> {
         let mut file = OpenOptions::new().write(true).open(self.folder.join(FILE))?;
         if file.metadata()?.len() < len {
@@ -202,7 +203,7 @@ mod tests {
     fn a_failed_append_is_repeated_in_its_place() {
         let (folder, mut log) = written();
         let file = folder.path().join(FILE);
-        // Half of the write reaches the file, and then the system refuses.
+        // Simulate a write that fails halfway.
         fs::write(&file, "first record, then more and a ha").unwrap();
         log.open.as_mut().unwrap().0 = File::open(&file).unwrap();
         assert_eq!(log.write(b" and", false).unwrap_err().path, file);

@@ -1,6 +1,7 @@
-//! Marks: small files that say how far another file had come. A mark is written after that file's sync, so it is never
-//! too high, and without waiting for the disk. A file that ends before its mark has lost writes. Its own checks might
-//! take that for the torn end that a crash leaves behind.
+//! Mark files: small sidecar files that record how much of another file has been synced.
+//!
+//! A mark is updated after the other file is synced, so it is never too high and need not be synced itself. A file that
+//! ends before its mark has lost data. Without the mark, that loss could be mistaken for a torn final write.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -9,12 +10,12 @@ use std::path::Path;
 use crate::atomic;
 use crate::error::Error;
 
-/// The open file. It holds its content, and the same content with every bit flipped.
+/// An open mark file. The content is followed by its bitwise complement to detect corruption.
 #[derive(Debug)]
 pub(crate) struct Mark(File);
 
 impl Mark {
-    /// Opens the file, or creates it with this content. Every later content must be as long.
+    /// Opens the file, or creates it with `content`. All later updates must have the same length.
     pub(crate) fn open(folder: &Path, name: &str, content: &[u8]) -> io::Result<Self> {
         let (path, bytes) = (folder.join(name), encode(content));
         if !path.metadata().is_ok_and(|file| file.len() == bytes.len() as u64) {
@@ -23,7 +24,7 @@ impl Mark {
         OpenOptions::new().write(true).open(path).map(Self)
     }
 
-    /// Writes a new content. It survives the process in the page cache, but a power failure may bring back an older one.
+    /// Updates the content without syncing. The update survives a process crash, but may be lost on power failure.
     pub(crate) fn set(&self, content: &[u8]) -> io::Result<()> {
         write_at_start(&self.0, &encode(content))
     }

@@ -1,4 +1,4 @@
-//! A subfolder of the data directory, with a journal and a snapshot of its own.
+//! A subdirectory of the data directory with its own journal and snapshot, as used by the task queue.
 //!
 //! ```text
 //! state.bin    "gossipP2" | number of the last batch that it contains 8 | state | checksum of all before 8
@@ -75,7 +75,7 @@ impl Part {
         self.save_pieces(&[state], covered)
     }
 
-    /// As [`Self::save`], for a snapshot in pieces.
+    /// Like [`Self::save`], but takes the snapshot in chunks.
     pub fn save_pieces(&mut self, state: &[impl AsRef<[u8]>], covered: u64) -> Result<(), Error> {
         // A caller that has appended nothing yet does not know the number of the snapshot that it restored.
         let covered = covered.max(self.covered);

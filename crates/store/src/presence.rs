@@ -1,4 +1,4 @@
-//! Notices that an open folder was removed, moved or replaced.
+//! Detects that the data directory was removed, moved or replaced while in use.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -6,7 +6,7 @@ use std::{fs, io};
 use crate::error::{Error, ErrorKind};
 use crate::system::{FolderId, folder_id};
 
-/// The place and the identity that a folder had when it was opened.
+/// The path and file system identity of a directory at the time it was opened.
 #[derive(Debug)]
 pub(crate) struct Presence {
     folder: PathBuf,
@@ -19,7 +19,8 @@ impl Presence {
         Ok(Self { folder: std::path::absolute(folder).map_err(cannot)?, id: folder_id(folder).map_err(cannot)? })
     }
 
-    /// Fails if another folder or none is in this place, or if one of these files is missing. Other errors prove nothing.
+    /// Fails if the directory was removed or replaced, or if one of `files` is missing. Other I/O errors are
+    /// inconclusive and are ignored.
     pub(crate) fn check(&self, files: &[&str]) -> Result<(), Error> {
         let gone = |what: &str, path: &Path| {
             let message = format!("the {what} {} was removed or replaced", path.display());

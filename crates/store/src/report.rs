@@ -1,4 +1,5 @@
-//! The file `report.json`: the agent's last 24 hours, as one JSON object. Since 0.1.3 its first field is a checksum.
+//! Reads and writes `report.json`, a JSON object that summarises the agent's last 24 hours. Since version 0.1.3, its
+//! first field is a checksum.
 
 use std::path::Path;
 
@@ -32,7 +33,7 @@ pub fn read<T, E: std::fmt::Display>(
 /// Replaces the file by a JSON object that has at least one field.
 ///
 /// # Errors
-/// If the disk refuses. The file is unchanged then.
+/// If an I/O operation fails. The file is replaced atomically, so it is never partially written.
 pub fn write(folder: &Path, object: &[u8]) -> Result<(), Error> {
     let fields = object.strip_prefix(b"{").unwrap_or(object);
     let content = [head(fields).as_bytes(), fields].concat();

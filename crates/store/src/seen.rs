@@ -1,5 +1,5 @@
-//! Ids of the last messages that this member received. Its next generation gets those messages again from the others'
-//! histories, and must not hand them out again.
+//! Persists the ids of recently received broadcast messages. After a restart, other members resend these messages from
+//! their caches, and the ids prevent duplicate delivery.
 //!
 //! ```text
 //! messages.seen, messages.seen.old    "gossipS2" | records
@@ -7,7 +7,7 @@
 //! ```
 //! Files up to version 0.1.2 have neither the first 8 bytes nor checksums.
 //!
-//! Ids are written without waiting for the disk. They survive the process, and a loss of power costs a repetition.
+//! Writes are not synced. They survive a process crash, but a power failure can cause duplicate deliveries.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -27,19 +27,19 @@ const MAGIC: &[u8] = b"gossipS2";
 const ID_LEN: usize = 32;
 const RECORD_LEN: usize = ID_LEN + 8;
 
-/// The ids of the last received messages, so that a restarted member does not hand those out again.
+/// The ids of recently received messages, used for deduplication after a restart.
 #[derive(Debug)]
 pub struct Seen {
     folder: PathBuf,
     file: File,
-    /// Number of ids in the file, and the maximum before a new file is begun.
+    /// Number of ids in the file, and the limit at which it is rotated.
     len: usize,
     max: usize,
 }
 
 impl Seen {
-    /// Reads the ids that former generations received. None if there was no such generation, or it was always alone.
-    /// Damaged ids are left out, with a warning.
+    /// Reads the ids received by previous runs, skipping corrupt records with a warning. Returns `None` if there was no
+    /// previous run, or if the member was always alone.
     pub fn read(folder: &Path) -> io::Result<Option<HashSet<MessageId>>> {
         let mut seen = None;
         for name in [OLD, FILE] {
@@ -58,7 +58,7 @@ impl Seen {
     pub fn open(folder: &Path, max: usize) -> io::Result<Self> {
         let path = folder.join(FILE);
         let bytes = read_file(&path)?.unwrap_or_default();
-        // The ids are written again, so that a released file is converted, and damage is reported only once.
+        // Rewrite the ids to migrate a legacy file, and so that corruption is reported only once.
         let ids: Vec<MessageId> = decode_all(&bytes).into_iter().flatten().collect();
         let mut content = MAGIC.to_vec();
         content.extend(ids.iter().flat_map(|id| encode(*id)));
@@ -72,12 +72,12 @@ impl Seen {
         Ok(Self { folder: folder.to_path_buf(), file, len: ids.len(), max })
     }
 
-    /// Adds an id. A full file is put aside first, and a new one begun.
+    /// Adds an id, rotating the file first if it is full.
     pub fn add(&mut self, id: MessageId) -> io::Result<()> {
         self.add_all(&[id])
     }
 
-    /// Adds ids, with one write for each file that they reach.
+    /// Adds several ids, using one write per file.
     pub fn add_all(&mut self, mut ids: &[MessageId]) -> io::Result<()> {
         while !ids.is_empty() {
             if self.len >= self.max {
@@ -85,7 +85,7 @@ impl Seen {
             }
             let (fitting, rest) = ids.split_at(self.max.saturating_sub(self.len).clamp(1, ids.len()));
             let records: Vec<_> = fitting.iter().copied().map(encode).collect();
-            // The next ids overwrite the part of a write that a full disk took.
+            // If a full disk causes a partial write, the next call overwrites it.
             self.file.write_all_at(records.as_flattened(), (MAGIC.len() + self.len * RECORD_LEN) as u64)?;
             self.len += fitting.len();
             ids = rest;
@@ -124,7 +124,7 @@ fn encode(id: MessageId) -> [u8; RECORD_LEN] {
 fn decode_all(bytes: &[u8]) -> Vec<Option<MessageId>> {
     let checked = |record: &[u8]| decode(&record[..ID_LEN]).filter(|id| encode(*id) == record);
     let records = bytes.get(MAGIC.len()..).unwrap_or_default().chunks_exact(RECORD_LEN).map(checked);
-    // A good first record shows the format even if the bytes before it are damaged.
+    // A valid first record identifies the format even if the magic bytes are corrupt.
     if bytes.starts_with(MAGIC) || records.clone().next().flatten().is_some() {
         records.collect()
     } else {

@@ -1,4 +1,4 @@
-//! The file operations that differ between systems, for Unix.
+//! Platform-specific file operations for Unix.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Read as _};
@@ -19,12 +19,12 @@ pub(crate) fn folder_id(folder: &Path) -> io::Result<FolderId> {
     fs::metadata(folder).map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
-/// Creates a folder for its owner alone, with the missing folders above it.
+/// Creates a directory and any missing parents, accessible only to the owner.
 pub(crate) fn create_folders(folder: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
-/// Closes a file to other users, if it exists.
+/// Restricts a file's permissions to its owner, if the file exists.
 pub(crate) fn close_to_others(file: &Path) -> io::Result<()> {
     let mode = fs::metadata(file).map_or(0, |metadata| metadata.mode());
     if mode & 0o077 == 0 {
@@ -33,7 +33,7 @@ pub(crate) fn close_to_others(file: &Path) -> io::Result<()> {
 
     let is_open_to_all = mode & 0o007 != 0;
     match fs::set_permissions(file, Permissions::from_mode(0o600)) {
-        // A container may get a new user, and reach its volume through the group. Only the owner can change a mode.
+        // A container may run as a different user with group access to the volume, and only the owner can `chmod`.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied && !is_open_to_all => Ok(()),
         outcome => outcome,
     }
@@ -52,7 +52,7 @@ pub(crate) struct Lock {
 }
 
 impl Lock {
-    /// Takes the lock without waiting. If it is taken, `in_use` makes the error from the file's content.
+    /// Acquires the lock without blocking. If it is already held, `in_use` builds the error from the file's content.
     pub(crate) fn take(path: &Path, in_use: impl FnOnce(&str) -> Error) -> Result<Self, Error> {
         let opened = for_owner().read(true).create(true).truncate(false).open(path);
         let mut file = opened.map_err(|error| Error::cannot("open", path, &error))?;
@@ -69,9 +69,9 @@ impl Lock {
 }
 
 impl Drop for Lock {
-    /// Closing the file is not enough: a child that another thread is starting has a copy of it until its `exec`.
+    /// Unlocks explicitly, because a child being spawned by another thread shares the descriptor until it calls `exec`.
     fn drop(&mut self) {
-        // A fork must not free the folder of its parent.
+        // A forked child must not release its parent's lock.
         if self.process == std::process::id() {
             _ = flock(&self.file, FlockOperation::Unlock);
         }

@@ -1,4 +1,4 @@
-//! The file operations that differ between systems, for Windows.
+//! Platform-specific file operations for Windows.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -40,7 +40,7 @@ pub(crate) fn folder_id(folder: &Path) -> io::Result<FolderId> {
     }
 }
 
-/// Creates a folder, with the missing folders above it. They inherit the access list of their parent.
+/// Creates a directory and any missing parents. They inherit their parent's ACL.
 pub(crate) fn create_folders(folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)
 }
@@ -63,7 +63,7 @@ pub(crate) struct Lock {
 }
 
 impl Lock {
-    /// Takes the lock without waiting. If it is taken, `in_use` makes the error from the file's content.
+    /// Acquires the lock without blocking. If it is already held, `in_use` builds the error from the file's content.
     pub(crate) fn take(path: &Path, in_use: impl FnOnce(&str) -> Error) -> Result<Self, Error> {
         match for_owner().create(true).truncate(false).share_mode(FILE_SHARE_READ).open(path) {
             Ok(file) => Ok(Self { file, process: std::process::id() }),

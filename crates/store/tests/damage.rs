@@ -1,5 +1,5 @@
-//! Flips bits in each file of a data directory, and cuts each short. The damage must be named, or change nothing.
-//! `GOSSIP_DAMAGES` sets the number of flips and of cuts for each file.
+//! Corrupts each file of a data directory by bit flips and truncation. The corruption must either be reported or have
+//! no effect. `GOSSIP_DAMAGES` sets the number of flips and truncations per file.
 
 use std::fs;
 use std::io::Write as _;
@@ -38,7 +38,7 @@ fn read(folder: &Path) -> Result<Content, Error> {
     Ok(Content { member, map: (state, batches), tasks: (tasks.state, tasks.batches), log })
 }
 
-/// The files of a member, as a kill leaves them.
+/// Returns a member's files as they would be after a crash.
 fn files() -> Vec<(PathBuf, Vec<u8>)> {
     let folder = tempfile::tempdir().unwrap();
     let (dir, mut start) = DataDir::open(folder.path(), Some("a"), String::new, 1).unwrap();
@@ -59,7 +59,7 @@ fn files() -> Vec<(PathBuf, Vec<u8>)> {
     paths.iter().map(|path| (path.strip_prefix(&folder).unwrap().into(), fs::read(path).unwrap())).collect()
 }
 
-/// Reads a copy of the files in which one has other bytes.
+/// Loads a copy of the files, with the content of `name` replaced by `bytes`.
 fn read_with(files: &[(PathBuf, Vec<u8>)], name: &Path, bytes: &[u8]) -> Result<Content, Error> {
     let folder = tempfile::tempdir().unwrap();
     fs::create_dir(folder.path().join("tasks")).unwrap();

@@ -1,10 +1,10 @@
-//! JSON text as it stands in the files.
+//! Helpers for the raw JSON text of import and export files.
 
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-/// Marked object, which holds a value that the rule above would not restore.
+/// A `{"$gossip": ...}` wrapper for a value that would not round-trip as plain JSON.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Marked<'a> {
@@ -13,7 +13,7 @@ pub(super) struct Marked<'a> {
     pub(super) value: &'a RawValue,
 }
 
-/// Returns true for an object whose only field is the mark.
+/// Returns true for an object whose only field is `$gossip`.
 pub(super) fn is_marked(json: &str) -> bool {
     json.trim_start().starts_with('{') && serde_json::from_str::<Marked<'_>>(json).is_ok()
 }

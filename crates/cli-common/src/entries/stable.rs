@@ -1,4 +1,4 @@
-//! Finds out whether JSON tools such as `jq` write a JSON text back as it is.
+//! Determines whether JSON text survives a round trip through tools such as `jq` unchanged.
 
 use std::collections::BTreeSet;
 

@@ -1,3 +1,5 @@
+//! Command-line arguments of `gossip maelstrom`.
+
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};

@@ -1,4 +1,4 @@
-//! The arguments of the commands.
+//! Command-line arguments of the `sim`, `tune` and `maelstrom` commands.
 
 mod maelstrom;
 mod sim;

@@ -1,3 +1,5 @@
+//! Command-line arguments of `gossip sim`.
+
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;

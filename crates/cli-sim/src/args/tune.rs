@@ -1,3 +1,5 @@
+//! Command-line arguments of `gossip tune`.
+
 use std::path::PathBuf;
 use std::time::Duration;
 

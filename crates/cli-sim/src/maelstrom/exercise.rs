@@ -1,5 +1,5 @@
-//! Maelstrom's broadcast exercise on a virtual clock, so that its figures do not depend on the machine: 25 nodes, links
-//! of 100 ms, and 100 operations a second, half of which read.
+//! Runs Maelstrom's broadcast exercise in virtual time, so that the results do not depend on the machine. It uses 25
+//! nodes, 100 ms of latency and 100 operations per second, half of them reads.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashSet};
@@ -16,7 +16,7 @@ const LINK: Duration = Duration::from_millis(100);
 const OPERATIONS: usize = 600;
 const EVERY: Duration = Duration::from_millis(10);
 
-/// Nodes, and the lines that are on their way to them.
+/// The simulated nodes and the messages in flight between them.
 struct Network {
     nodes: Vec<Session>,
     wires: BinaryHeap<Reverse<(Instant, usize, usize, String)>>,
@@ -132,7 +132,7 @@ fn elements(answer: &Value) -> impl Iterator<Item = usize> {
     list.iter().map(|element| element.as_u64().expect("a number") as usize)
 }
 
-/// Levels of the exercise: messages for each operation, and milliseconds in the median and at most.
+/// Each level of the exercise limits the messages per operation, and the median and maximum latency in milliseconds.
 #[test]
 fn the_broadcast_exercise_is_within_its_limits() {
     for (hold, messages, median, most) in [(10, 30.0, 400, 600), (100, 20.0, 1000, 2000)] {

@@ -1,4 +1,4 @@
-//! The member of `gossip-core` that runs in a node, and its driver.
+//! Drives a `gossip-core` node, using Maelstrom messages as its transport.
 
 use std::time::Duration;
 
@@ -39,8 +39,8 @@ impl Member {
         let (names, name) = (names.ok_or_else(invalid)?, init.get("node_id").and_then(Value::as_str));
         let me = names.iter().position(|other| Some(other.as_str()) == name).ok_or_else(invalid)?;
         let transport = TransportConfig { datagram_mtu: PACKET, stream: None };
-        // Many neighbours make short ways, and the links of the tests are slow. Random ones stay, while near ones are
-        // exchanged as measurements vary, which delays the messages in flight.
+        // The test links have high latency, so use many neighbours to keep paths short. Prefer random neighbours,
+        // because near ones are replaced as latency measurements vary, which delays messages in flight.
         let broadcast = BroadcastConfig {
             near_neighbours: 1,
             random_neighbours: 4,
@@ -65,7 +65,7 @@ impl Member {
         (&mut self.node, self.now)
     }
 
-    /// Moves the clocks on.
+    /// Advances the monotonic and wall clocks.
     pub(super) fn advance(&mut self, now: Instant, unix_ms: u64) {
         self.now = now;
         self.node.handle_wall_clock(now, unix_ms);
@@ -93,7 +93,7 @@ impl Member {
         }
     }
 
-    /// Time of the next turn. While packets are held, timers can wait as long.
+    /// Returns when to call `turn` next. While packets are held for batching, timers are deferred too.
     pub(super) fn due(&self) -> Option<Instant> {
         self.send_at.or_else(|| self.node.poll_timeout())
     }

@@ -1,4 +1,4 @@
-//! Messages of Maelstrom: one JSON object on each line.
+//! Maelstrom's message format: one JSON object per line.
 
 use std::fmt;
 
@@ -33,7 +33,8 @@ impl Message {
         Self { src: src.into(), dest: dest.into(), body: body.into_iter().collect() }
     }
 
-    /// The packet that the message carries. Damaged digits are a damaged packet, which the node refuses and counts.
+    /// Returns the packet in this message, if any. Invalid data yields an empty packet, which the node rejects and
+    /// counts.
     pub(super) fn packet(&self) -> Option<Vec<u8>> {
         let is_packet = self.body.get("type").is_some_and(|kind| kind == PACKET);
         is_packet.then(|| self.body.get("data").and_then(Value::as_str).and_then(digits::read).unwrap_or_default())
@@ -62,8 +63,7 @@ impl<'a> Request<'a> {
         self.0.body.get(name).ok_or_else(|| Refusal::malformed(format!("the field `{name}` is missing")))
     }
 
-    /// Returns the answer with the type and the number that belong to the request. A message without a number wants no
-    /// answer.
+    /// Builds the response to this request. Returns `None` if the request has no `msg_id`, and so expects no response.
     pub(super) fn answer(&self, answer: Result<Map<String, Value>, Refusal>) -> Option<Message> {
         let number = self.0.body.get("msg_id")?;
         let mut body = match answer {

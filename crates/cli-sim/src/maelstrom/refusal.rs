@@ -1,4 +1,4 @@
-//! Requests that are refused.
+//! Error responses to Maelstrom requests.
 
 use gossip_core::kv::KvError;
 

@@ -1,4 +1,4 @@
-//! A node without its clock and its pipes: lines in, lines out.
+//! The sans-IO state machine of a Maelstrom node, which turns input lines into output lines.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use super::workload;
 use crate::args::{MaelstromArgs, Workload};
 use crate::exit::Failure;
 
-/// Time that members need to agree on a tree for broadcast messages. Before that each message takes many copies, so the
-/// broadcast workload begins later. Maelstrom waits ten seconds for the answer to `init`.
+/// How long the broadcast workload delays its response to `init`, which Maelstrom awaits for ten seconds. This lets the
+/// broadcast tree converge, before which each message is sent many times.
 pub(super) const SETTLING: Duration = Duration::from_secs(8);
 
 pub(super) struct Session {
     workload: Workload,
     hold: Duration,
     seed: [u8; 32],
-    /// The member, from the message `init` on.
+    /// The member, or `None` before the `init` message.
     member: Option<Member>,
-    /// The answer to `init`, until its time has come.
+    /// The delayed response to `init`, and when to send it.
     begun: Option<(Instant, Message)>,
 }
 

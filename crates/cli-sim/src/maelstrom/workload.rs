@@ -1,4 +1,4 @@
-//! Answers requests of the workloads from the shared map.
+//! Implements the Maelstrom workloads on top of the replicated key-value store.
 
 use gossip_core::kv::{Scope, Typed};
 use serde_json::{Map, Value};
@@ -44,7 +44,7 @@ fn unique(member: &mut Member) -> String {
     format!("{}-{stamp}", member.name())
 }
 
-/// Adds an element to the set. Each element is a key, so elements added at the same time do not meet.
+/// Adds an element to the set. Each element is a separate key, so concurrent additions do not conflict.
 fn add(member: &mut Member, element: &Value) -> Result<Map<String, Value>, Refusal> {
     let (node, now) = member.node();
     node.kv_mut(now).set(Scope::Shared, element.to_string().as_bytes(), b"")?;

@@ -1,4 +1,4 @@
-//! Estimate of the memory that a run needs, and the memory that is available.
+//! Estimates a simulation's memory use, and warns if it exceeds the available memory.
 
 use std::fs;
 use std::path::Path;

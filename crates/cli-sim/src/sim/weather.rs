@@ -1,4 +1,5 @@
-//! `gossip sim weather`: checks randomly drawn networks, each against its own bounds.
+//! `gossip sim weather`: generates random network scenarios and checks each run against bounds derived from its
+//! scenario.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,7 +31,7 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     }
 }
 
-/// The function that draws the wanted kind of run from a seed.
+/// Returns the scenario generator that the arguments select.
 fn drawing(args: &SimWeatherArgs) -> fn(u64) -> Conditions {
     match (args.lasting, args.members) {
         (true, true) => draw_lasting_members,
@@ -40,7 +41,7 @@ fn drawing(args: &SimWeatherArgs) -> fn(u64) -> Conditions {
     }
 }
 
-/// Draws a network from each seed, and shows the runs that miss a bound.
+/// Generates a network from each seed, and prints the runs that miss a bound.
 fn judge_drawn(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     let draw = drawing(args);
     let examined = for_each_seed(&args.seeds, |seed, progress| examine_in_detail(draw(seed), progress), |_| false)?;
@@ -115,7 +116,7 @@ fn smallest_files(runs: &[Examination], json: bool) -> Vec<String> {
     files
 }
 
-/// Runs a lasting scenario, or else the one that each seed draws, and shows all of its bounds.
+/// Runs the given permanent-fault scenario, or one generated from each seed, and prints all of its bounds.
 fn replay_lasting(given: Option<&Scenario>, args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     let mut judged = Vec::new();
     let mut findings = BTreeMap::new();
@@ -151,8 +152,8 @@ fn replay_lasting(given: Option<&Scenario>, args: &SimWeatherArgs, json: bool) -
     }
 }
 
-/// Returns the faults of a failed lasting run, and then a line for each failed check. Another run has only an
-/// error that is too long for the table.
+/// For a failed permanent-fault run, returns the faults followed by one line per failed check. For other runs, returns
+/// only an error that is too long for the table.
 fn explain(outcome: &Result<Vec<Bound>, RunError>, details: &Details) -> Vec<String> {
     let mut lines = Vec::from_iter(outcome.as_ref().err().map(ToString::to_string));
     let Some(faults) = &details.faults else {
@@ -190,7 +191,7 @@ fn wait_of(run: &Examination, details: &Details) -> Option<(u64, String)> {
     Some((run.conditions.seed(), details.waits.get(run.worst()?.metric)?.clone()))
 }
 
-/// The number of runs that have reached a situation, and how often all of them did.
+/// Coverage of one situation: how many runs reached it, and how often in total.
 #[derive(Default)]
 struct Reached {
     runs: u64,
@@ -231,7 +232,7 @@ fn judge_scenario(scenario: &Scenario, seeds: &Seeds, json: bool) -> Result<(), 
         let rows = judged.iter().map(|(seed, bound)| cells(*seed, bound)).collect::<Vec<_>>();
         print_table(&rows)?;
     }
-    // Whole members that break a promise end their run with an error. Their bounds are about speed alone.
+    // With full members, a violated guarantee already fails the run with an error. Their bounds only measure speed.
     let missed = judged.iter().filter(|(_, bound)| !bound.holds() && !scenario.has_members()).count();
     if missed > 0 { Err(Failure::failed(format!("{missed} of {} bounds are missed", judged.len()))) } else { Ok(()) }
 }

@@ -1,4 +1,5 @@
-//! `gossip tune`: finds a configuration for a network, a budget and a target in the simulator.
+//! `gossip tune`: uses the simulator to find a configuration that meets a bandwidth budget and a latency target on a
+//! given network.
 
 mod plot;
 mod trial;
@@ -17,7 +18,7 @@ use trial::{Outcome, Trial};
 
 /// Runs all trials, and proposes the best one.
 pub fn run(args: &TuneArgs, json: bool) -> Result<(), Failure> {
-    // The runs take minutes, so a wrong path shows before them.
+    // The runs take minutes, so fail early if the path is invalid.
     let mut plot = match &args.plot {
         Some(path) => Some((path, File::create(path).map_err(|error| unwritable(path, &error))?)),
         None => None,
@@ -76,7 +77,7 @@ fn proposed<'a>(outcomes: &'a [Outcome], args: &TuneArgs) -> Option<&'a Outcome>
     fitting.min_by_key(|outcome| outcome.trial.probe_s)
 }
 
-/// Describes the outcomes that come nearest.
+/// Returns the error for an unattainable target, with the closest outcomes as a hint.
 fn unreachable(outcomes: &[Outcome], args: &TuneArgs) -> Failure {
     let fastest = |outcomes: &mut dyn Iterator<Item = &Outcome>| {
         outcomes.filter_map(|outcome| Some((outcome.t99_ms?, outcome.bytes))).min_by(|a, b| a.0.total_cmp(&b.0))

@@ -1,4 +1,4 @@
-//! Draws the outcomes as an SVG picture: time to 99 % of the members against traffic.
+//! Plots the results of `gossip tune` as SVG: the time for a message to reach 99 % of the members, against traffic.
 
 use super::trial::{Outcome, PROBE_S};
 use crate::args::TuneArgs;
@@ -16,7 +16,7 @@ text{font:13px system-ui,sans-serif;fill:#1b2330}.back{fill:#fff}.grid{stroke:#d
 @media(prefers-color-scheme:dark){text{fill:#e4e9f0}.back{fill:#1a2028}.name{stroke:#1a2028}.grid{stroke:#333d4a}.limit,.best{stroke:#ff7583}
 .p0{fill:#74a9ff}.p1{fill:#55c98a}.p2{fill:#f09a66}}";
 
-/// A shape for each time between probes, so that no colour is needed to read the picture.
+/// One marker shape per probe interval, so that the plot is readable without colour.
 const SHAPES: [&str; PROBE_S.len()] = ["M-5,0a5,5 0 1,0 10,0a5,5 0 1,0 -10,0z", "M-5,-5h10v10h-10z", "M0,-6l6,11h-12z"];
 
 /// An axis from 0 to a multiple of its step.
@@ -90,7 +90,7 @@ pub(super) fn draw(outcomes: &[Outcome], proposed: Option<&Outcome>, args: &Tune
             SHAPES[at], trial.near, trial.random, outcome.bytes
         );
     }
-    // The name comes last, so that no point hides it.
+    // Draw the label last so that no point covers it.
     if let Some((x, y)) = proposed.and_then(|best| Some((x(best.bytes), y(best.t99_ms?)))) {
         svg += &format!(
             "<circle class=\"best\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"11\"/>\n\

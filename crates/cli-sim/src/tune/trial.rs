@@ -27,8 +27,8 @@ impl Trial {
         neighbours.flat_map(|(near, random)| PROBE_S.map(|probe_s| Self { near, random, probe_s })).collect()
     }
 
-    /// Values that differ from the defaults, or may do so, by their paths in a configuration file. The patience with
-    /// silent members grows with the time between probes.
+    /// Returns the settings to override, with their paths in the configuration file. The suspicion timeout grows with
+    /// the probe interval.
     fn settings(self) -> [(&'static str, &'static str, String); 4] {
         [
             ("membership", "probe_interval", format!("\"{}s\"", self.probe_s)),

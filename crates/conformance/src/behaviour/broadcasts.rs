@@ -1,4 +1,4 @@
-//! Broadcast messages, small and large.
+//! Conformance tests for broadcasting small and large messages.
 
 use gossip_core::Event;
 
@@ -30,7 +30,7 @@ async fn everywhere_once<A: Adapter>(lab: &Lab<'_, A>, len: usize) {
     delivered_once(lab, &members, len).await;
 }
 
-/// Sends a payload from the second member. The others must receive it unchanged, and next only what is sent later.
+/// Publishes a payload from the second member, and checks that the others receive it unchanged and only once.
 pub(crate) async fn delivered_once<A: Adapter>(lab: &Lab<'_, A>, members: &[Member<A>], len: usize) {
     let mut streams: Vec<_> = members.iter().map(|member| lab.handle(member).events()).collect();
     let payload: Vec<u8> = (0..len).map(|at| (at.wrapping_mul(31) >> 3) as u8).collect();

@@ -1,4 +1,4 @@
-//! Nodes that stop, or fail to start.
+//! Conformance tests for shutdown and startup failures.
 
 use std::thread;
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub fn a_shutdown_in_the_middle_of_traffic_ends_everything_that_waits<A: Adapter
     });
 }
 
-/// A node publishes long messages, and shuts down at once. They arrive all the same.
+/// Large messages are delivered even if the node shuts down immediately after publishing them.
 pub fn a_shutdown_delivers_the_accepted_messages<A: Adapter>(adapter: &A) {
     const COUNT: usize = 20;
     run(adapter, "a shutdown delivers the accepted messages", async |lab| {
@@ -102,7 +102,7 @@ fn traffic<P: Peer>(handle: &Handle<P>, to: NodeId) -> Vec<Sending> {
     waiting
 }
 
-/// A second node at the place of the first is refused, with an error that names the place. The first one continues.
+/// Starting a node on an address in use fails with an error that includes the address. The first node is unaffected.
 pub fn a_place_that_is_taken_is_refused_and_named<A: Adapter>(adapter: &A) {
     run(adapter, "a place in use is refused, and the error names it", async |lab| {
         let first = lab.start("a").await;

@@ -1,4 +1,4 @@
-//! Connections from strangers. Adapters that accept no connections skip these tests.
+//! Conformance tests for misbehaving connections from non-members. Adapters that accept no connections skip them.
 
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
@@ -39,7 +39,7 @@ pub fn garbage_on_connections_disturbs_nobody<A: Adapter>(adapter: &A) {
     });
 }
 
-/// Connections that neither send nor read keep no member out.
+/// Connections that neither send nor read do not prevent members from joining.
 pub fn connections_that_never_speak_nor_read_disturb_nobody<A: Adapter>(adapter: &A) {
     run(adapter, "connections that neither send nor read do not disturb the cluster", async |lab| {
         let members = lab.cluster(&["a", "b", "c"]).await;

@@ -1,4 +1,4 @@
-//! The replicated key-value map.
+//! Conformance tests for the replicated key-value map.
 
 use gossip_core::kv::Scope;
 

@@ -1,4 +1,4 @@
-//! Members that join, crash, leave and return.
+//! Conformance tests for members that join, crash, leave and restart.
 
 use gossip_core::{MemberChange, Status};
 
@@ -6,7 +6,7 @@ use crate::adapter::Adapter;
 use crate::lab::{run, status};
 use crate::timeouts::detect_failures_quickly;
 
-/// Nodes that join through one member hold each other alive, and learn how many members it knows.
+/// Nodes that join through the same contact see each other as alive, and learn how many members the contact knows.
 pub fn members_that_join_through_one_know_each_other<A: Adapter>(adapter: &A) {
     run(adapter, "members that join through one contact know each other", async |lab| {
         let members = lab.cluster(&["a", "b", "c"]).await;
@@ -53,7 +53,7 @@ pub fn a_shutdown_is_seen_as_left_and_never_as_down<A: Adapter>(adapter: &A) {
     });
 }
 
-/// A crashed member starts again at its place, which is free by then, with a higher generation. All members see it.
+/// A crashed member can restart on the same address with a higher generation, and all members see it return.
 pub fn a_crashed_member_comes_back_at_its_place_with_a_higher_generation<A: Adapter>(adapter: &A) {
     run(adapter, "a crashed member comes back at its place with a higher generation", async |lab| {
         detect_failures_quickly(&mut lab.config);

@@ -1,4 +1,5 @@
-//! Behaviours of every adapter, whatever its network. [`crate::behaviours`] creates a test for each function.
+//! Conformance tests for every adapter, regardless of transport. [`crate::behaviours`] creates a test for each
+//! function.
 
 mod broadcasts;
 mod ending;

@@ -1,4 +1,4 @@
-//! More load than the network, a receiver or an application can take.
+//! Conformance tests for backpressure when the network, a receiver or the application is overloaded.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -54,7 +54,7 @@ pub fn who_publishes_too_fast_is_told_to_wait_and_nothing_is_lost<A: Adapter>(ad
     });
 }
 
-/// `publish_waiting` goes on where `publish` is refused, and ends with its node.
+/// `publish_waiting` waits for capacity where `publish` would fail, and returns when the node stops.
 pub fn a_waiting_publisher_gets_room_or_learns_that_the_node_has_stopped<A: Adapter>(adapter: &A) {
     run(adapter, "a waiting publisher gets room, or learns that the node has stopped", async |lab| {
         lab.config.max_bytes_per_second = 1_000_000;
@@ -127,8 +127,8 @@ pub fn who_sends_to_a_full_inbox_waits_and_nothing_is_lost<A: Adapter>(adapter: 
     });
 }
 
-/// An application that reads no events for a while finds as many as the limit allows, and then the number of those that
-/// it missed. The data that the missed events reported is complete.
+/// A slow event consumer receives the events up to the buffer limit, followed by the number that it missed. The
+/// underlying data is still complete.
 pub fn a_slow_consumer_is_told_how_much_it_missed<A: Adapter>(adapter: &A) {
     run(adapter, "a slow reader learns how many events it missed", async |lab| {
         lab.config.max_events = 16;

@@ -1,4 +1,4 @@
-//! Large clusters.
+//! Conformance tests for large clusters.
 
 use gossip_core::kv::Scope;
 use gossip_core::{Config, Event};

@@ -1,7 +1,7 @@
-//! Contacts, readiness, watches, saved state and flushing. [`crate::lifecycle_behaviours`] creates a test for each
-//! function.
+//! Conformance tests for contacts (seed nodes), readiness, watches, saved state and flushing.
+//! [`crate::lifecycle_behaviours`] creates a test for each function.
 //!
-//! The adapter has to resolve contacts that are written as its [`Adapter::Place`] is displayed.
+//! The adapter must be able to resolve contacts given in the `Display` format of its [`Adapter::Place`].
 
 mod flushing;
 
@@ -36,7 +36,7 @@ impl<A: Adapter> Lab<'_, A> {
         self.expect(self.within(&format!("{} gets ready", member.name), self.handle(member).ready()).await);
     }
 
-    /// Stops a member in good order, and returns its place.
+    /// Shuts a member down gracefully and returns its address.
     async fn vacate(&self, member: Member<A>) -> A::Place {
         let place = self.place(&member);
         self.shutdown(member).await;
@@ -48,7 +48,7 @@ impl<A: Adapter> Lab<'_, A> {
     }
 }
 
-/// The contact of all others restarts in good order, without its memory and without a contact of its own.
+/// The cluster rediscovers its only contact after that member restarts gracefully with no state and no contacts.
 pub fn the_first_member_is_found_again_after_a_shutdown<A: Adapter>(adapter: &A) {
     run(adapter, "the first member is found again after a shutdown", async |lab| {
         let mut members = lab.cluster(&["a", "b", "c"]).await;
@@ -60,7 +60,7 @@ pub fn the_first_member_is_found_again_after_a_shutdown<A: Adapter>(adapter: &A)
     });
 }
 
-/// Two members have met each other. Their third contact starts after its join has failed.
+/// Two connected members discover a third contact that starts after their attempt to join it has failed.
 pub fn a_contact_that_starts_late_is_met<A: Adapter>(adapter: &A) {
     run(adapter, "a contact that starts late is met", async |lab| {
         lab.config.membership.join_timeout = Duration::from_secs(2);
@@ -78,7 +78,7 @@ pub fn a_contact_that_starts_late_is_met<A: Adapter>(adapter: &A) {
     });
 }
 
-/// A contact that is no address fails the join with its reason. The node is ready once it is its own only contact.
+/// An invalid contact address fails the join with the reason. A node whose only contact is itself becomes ready.
 pub fn an_invalid_contact_is_reported_and_the_own_one_is_skipped<A: Adapter>(adapter: &A) {
     run(adapter, "an invalid contact is reported, and the own one is skipped", async |lab| {
         lab.config.membership.join_timeout = Duration::from_secs(1);
@@ -95,7 +95,8 @@ pub fn an_invalid_contact_is_reported_and_the_own_one_is_skipped<A: Adapter>(ada
     });
 }
 
-/// A ready member has all keys and all metadata, after a join or with contacts. It was ready as a cluster of one before.
+/// After joining, explicitly or through contacts, a ready member has all keys and metadata, even if it was previously
+/// ready as a single-member cluster.
 pub fn a_ready_member_has_the_keys_and_the_metadata<A: Adapter>(adapter: &A) {
     run(adapter, "a ready member has the keys and the metadata", async |lab| {
         let a = lab.start("a").await;
@@ -125,7 +126,7 @@ pub fn a_ready_member_has_the_keys_and_the_metadata<A: Adapter>(adapter: &A) {
     });
 }
 
-/// A member gets ready without a value that exceeds its limit, and with all others.
+/// A member that rejects an oversized value still becomes ready, and has all other values.
 pub fn a_refused_value_does_not_hold_up_readiness<A: Adapter>(adapter: &A) {
     run(adapter, "a refused value does not hold up readiness", async |lab| {
         let a = lab.start("a").await;
@@ -142,7 +143,7 @@ pub fn a_refused_value_does_not_hold_up_readiness<A: Adapter>(adapter: &A) {
     });
 }
 
-/// A watch begins with the present members. A new one comes with its name and metadata.
+/// A member watch starts with the current members, and reports new ones with their name and metadata.
 pub fn a_watch_of_members_has_names_and_metadata<A: Adapter>(adapter: &A) {
     run(adapter, "a watch of members has names and metadata", async |lab| {
         let a = lab.start("a").await;
@@ -158,7 +159,7 @@ pub fn a_watch_of_members_has_names_and_metadata<A: Adapter>(adapter: &A) {
         let Some([MemberUpdate::Up(new)]) = updates.as_deref() else { panic!("{}: {updates:?}", lab.title()) };
         assert_eq!((new.name.as_deref(), &new.metadata[..]), (Some("b"), &b"one"[..]), "{}", lab.title());
 
-        // The loops pass over suspicions.
+        // The loops skip updates caused by suspicions.
         lab.expect(lab.handle(&b).set_metadata(b"two"));
         while !matches!(&next().await.expect("a runs")[..], [MemberUpdate::Changed(it)] if it.metadata == b"two") {}
         lab.shutdown(b).await;
@@ -168,7 +169,7 @@ pub fn a_watch_of_members_has_names_and_metadata<A: Adapter>(adapter: &A) {
     });
 }
 
-/// A watch begins with the present keys. A reader that has missed many writes gets their outcome.
+/// A key watch starts with the current keys. A reader that has missed many writes receives the latest state.
 pub fn a_slow_watch_of_keys_gets_the_newest_state<A: Adapter>(adapter: &A) {
     run(adapter, "a slow watch of keys gets the newest state", async |lab| {
         lab.config.max_events = 16;
@@ -212,7 +213,7 @@ fn describe(updates: &[KeyUpdate]) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// A restored node has its keys at once, and finds its cluster from another place without a contact.
+/// A restored node has its keys immediately, and rejoins its cluster from a new address without a contact.
 pub fn a_saved_node_finds_its_cluster_again<A: Adapter>(adapter: &A) {
     run(adapter, "a saved node finds its cluster again", async |lab| {
         let mut members = lab.cluster(&["a", "b"]).await;

@@ -1,4 +1,4 @@
-//! A copy of a file in memory for redb to work on, so that its repairs do not change the file.
+//! An in-memory redb backend, which lets redb repair a copy of a legacy journal without modifying the file.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;

@@ -161,7 +161,7 @@ impl Journal {
     /// number `covered` are in a snapshot, so the journal may drop them.
     ///
     /// # Errors
-    /// If a write or a sync fails. The batches may then be in the journal or not: append them again, which does no harm.
+    /// If a write or a sync fails. The batches may or may not be in the journal, and it is safe to append them again.
     pub fn append(&mut self, batches: &[Batch], covered: u64) -> Result<u64, Error> {
         self.repair_and_compact(covered)
             .and_then(|()| self.write_and_sync(batches))

@@ -1,5 +1,4 @@
-//! Reads the journals of versions 0.1.0 and 0.1.1, which are redb files. It works on a copy in memory, which is checked
-//! down to the last page.
+//! Reads the legacy redb journals of versions 0.1.0 and 0.1.1, using an in-memory copy that is fully verified.
 
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Mutex, PoisonError};
@@ -15,7 +14,7 @@ pub(super) const BATCHES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new
 /// Size of redb's page cache, in bytes.
 const CACHE: usize = 1 << 20;
 
-/// An error of redb, in a box because it is large.
+/// A redb error, boxed because it is large.
 #[derive(Debug)]
 struct Refused(Box<redb::Error>);
 
@@ -34,8 +33,8 @@ pub(super) fn read(bytes: Vec<u8>) -> Result<(u64, Vec<Batch>), String> {
         let mut builder = Builder::new();
         let mut db =
             builder.set_cache_size(CACHE).create_with_file_format_v3(true).create_with_backend(Memory::new(bytes))?;
-        // redb 2 may also repair a healthy file after a crash. It has verified the checksums of all that it keeps, and
-        // the mark shows whether that is everything.
+        // redb 2 may also repair a healthy file after a crash. It verifies the checksums of the data that it keeps, and
+        // `journal.mark` reveals whether any batches were lost.
         db.check_integrity()?;
         batches(&db)
     })

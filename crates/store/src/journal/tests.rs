@@ -1,4 +1,4 @@
-//! Tests of the journal's file: crashes, damage, failed writes, and the migration.
+//! Journal tests for crashes, corruption, failed writes and migration.
 
 use std::fs;
 use std::ops::RangeInclusive;
