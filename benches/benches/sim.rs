@@ -1,4 +1,4 @@
-//! Number of packets that the simulator carries in a second, with real nodes, network and metrics in one thread.
+//! Measures simulator throughput in packets per second, with real nodes, the network and metrics on one thread.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The time that sealing adds to the packets of two idle members, beside that of the cipher alone.
+//! Measures the per-packet cost of encryption (sealing) between two idle members, compared with the cipher alone.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,7 @@ use gossip_benches::pair::Pair;
 
 /// Bytes of a sealed packet that the cipher does not seal: the header and the tag.
 const AROUND: usize = 26;
-/// Bytes that are not sent, but that a sealed packet is bound to: its receiver, for example.
+/// Length of the associated data, which is authenticated but not sent, such as the receiver's identity.
 const BOUND: usize = 38;
 /// Number of batches. The fastest one counts, because everything else that runs only makes a batch slower.
 const BATCHES: usize = 200;

@@ -1,4 +1,4 @@
-//! The time that a node takes to check the signatures of 1000 members.
+//! Measures how long a node takes to verify the signatures of 1000 members.
 
 use std::time::{Duration, Instant as Clock};
 
@@ -43,13 +43,13 @@ fn node(at: u64, signed: bool) -> Node<u64> {
     node
 }
 
-/// Passes on the packets of one node that are for the other one, and returns the time that this one takes for them.
+/// Delivers one node's packets to the other, and returns the time that the receiver takes to process them.
 fn exchange(now: Instant, (from, source): (&mut Node<u64>, u64), (to, target): (&mut Node<u64>, u64)) -> Duration {
     let (mut buf, mut time) = ([0; 1500], Duration::ZERO);
     while let Some(sent) = from.poll_transmit(now, Lane::Datagram, &mut buf) {
         if sent.to == target {
             let begun = Clock::now();
-            // A node may refuse questions of one that it does not know yet.
+            // A node may reject requests from a sender that it does not know yet.
             _ = to.handle_packet(now, Lane::Datagram, &source, &mut buf[..sent.len]);
             time += begun.elapsed();
         }

@@ -1,5 +1,5 @@
-//! One whole member, as an agent runs it, in a cluster of scripted members. They answer its pings, its questions about
-//! links and its requests for names at once, and agree with its table.
+//! One full member, as an agent runs it, in a cluster of scripted peers. They respond immediately to its pings, link
+//! queries and name requests, and always agree with its member table.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! One whole member in a very large cluster, beside one in a cluster of 256.
+//! Compares the resource usage of one full member in a very large cluster with its usage in a cluster of 256.
 
 use std::time::Duration;
 

@@ -7,7 +7,8 @@
 //! gossip get pong/1
 //! ```
 //!
-//! The node follows `gossip rotate` and `gossip expel` by itself. It saves nothing, so each start needs an open invite.
+//! The node applies `gossip rotate` and `gossip expel` automatically. It persists nothing, so the invite must still be
+//! valid at each start.
 
 use std::error::Error;
 use std::time::Duration;

@@ -1,12 +1,12 @@
-//! Number of pings that a node answers over loopback, on tokio and on smol's reactor, beside a bare loop that only
-//! receives and sends the same packets with the same system calls. Needs Linux.
+//! Measures a node's ping throughput over loopback, on tokio and on smol's reactor. The baseline is a bare loop that
+//! echoes the same packets with the same system calls. Requires Linux.
 //!
 //! ```text
 //! cargo run --release -p gossip-benches --example throughput [-- --rounds 15 --seconds 0.5 --json]
 //! ```
 //!
-//! The programs take turns, round after round, so that other work on the machine affects all of them alike. The table
-//! also shows packets per second of processor time, without that of the load generator: other work matters less there.
+//! The programs run in alternating rounds, so that background load affects them equally. The table also shows packets
+//! per CPU second, excluding the load generator's time. That figure is less sensitive to background load.
 
 #[cfg(target_os = "linux")]
 mod answerers;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use gossip_benches::known::Known;
 use gossip_benches::scattered;
 
-/// Time between two pings. Without it the node would take its uplink for full, and leave parts of the answer out.
+/// Time between pings. Without it, the node would consider its uplink saturated and omit parts of the response.
 const PAUSE: Duration = Duration::from_millis(10);
 
 fn main() -> ExitCode {

@@ -1,5 +1,5 @@
-//! Thresholds (floors): upper and lower limits that built-in scenarios must keep, as data that tests, people and
-//! scripts share.
+//! Regression thresholds (*floors*): upper and lower bounds on the metrics of the built-in scenarios. They are stored
+//! as data, so that tests, people and scripts can share them.
 
 mod room;
 
@@ -67,8 +67,8 @@ pub struct Judgement {
 
 /// Returns all rows, in the order of the tables.
 ///
-/// An upper threshold on time or bytes gives two floors. One bounds the median of the seeds, with a tenth of room.
-/// The other is wider, and bounds the worst seed. Thresholds on safety get no room.
+/// An upper threshold on time or bytes yields two bounds: one on the median over all seeds, with a 10 % margin, and a
+/// wider one on the worst seed. Safety thresholds have no margin.
 pub fn floors() -> Vec<Row> {
     // The tables are part of this crate, and a test checks that they can be read.
     let read = |(name, text): &(&'static str, &str)| Some((*name, toml::from_str::<Table>(text).ok()?.row));

@@ -195,7 +195,7 @@ impl<L: Layer<u64>> Lab<L> {
         self.drive(member, |host, stage| host.run(stage, node, layer));
     }
 
-    /// Ends a member without a goodbye, and returns its layer.
+    /// Kills a member without announcing a leave, and returns its layer.
     pub fn crash(&mut self, member: usize) -> Option<L> {
         self.hosts.get_mut(&member)?.stop(&mut self.stage, Cause::Crash)
     }

@@ -30,7 +30,7 @@ pub(crate) enum Observation<'a> {
     PartitionBegan,
     /// The partition ended.
     PartitionEnded,
-    /// The share of lost packets is another one from now on.
+    /// The packet loss rate changed.
     LossChanged,
     /// The first packet since the end of the partition crossed its former border.
     Reunited,

@@ -1,4 +1,5 @@
-//! A member stops for 8 s and runs for 2 s in turn. After two false verdicts its observers wait for 10 s.
+//! A member repeatedly pauses for 8 s and runs for 2 s. After wrongly declaring it down twice, its observers extend
+//! their timeout to 10 s.
 
 use gossip_sim::{Scenario, Value, run};
 

@@ -1,4 +1,4 @@
-//! The same scenario and seed give the same bytes.
+//! Tests determinism: the same scenario and seed produce byte-identical reports.
 
 use gossip_sim::{Report, Scenario, run};
 

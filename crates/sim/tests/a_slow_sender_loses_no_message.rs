@@ -1,4 +1,5 @@
-//! A sender with a full socket has to get each message to somebody before its history ends.
+//! A sender with a full socket must pass each message to at least one peer before it expires from the broadcast
+//! history.
 
 use gossip_sim::{Scenario, Value, run};
 

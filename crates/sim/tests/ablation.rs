@@ -1,5 +1,7 @@
-//! Shows what each safeguard is for, against false verdicts and the return of deleted keys. Shortened rows of the
-//! floors hold with all safeguards and fail without some. A safeguard that no row needs would be removed.
+//! Ablation tests for the safeguards against false failure detection and the resurrection of deleted keys.
+//!
+//! Shortened regression scenarios must meet their thresholds with all safeguards enabled, and fail with some disabled.
+//! A safeguard that no scenario needs should be removed.
 
 use gossip_core::config::Safeguard::{self, Abstention, Asking, Confirmations, Covering, Stability, Veto};
 use gossip_sim::{Scenario, Value, builtin, run};

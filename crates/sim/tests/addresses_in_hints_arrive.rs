@@ -1,4 +1,5 @@
-//! A transport like libp2p can only dial members whose hints it has. A joiner then reaches nobody but its contact.
+//! Tests that address hints propagate. A transport such as libp2p can dial only members whose hints it has, so a
+//! joining node initially reaches only its contact.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! Aggregates in clusters that lose packets and whose members are replaced: soon after the last change, every member
-//! computes what a plain computation over the live members' values gives.
+//! Tests aggregates under packet loss and churn. Soon after the last change, every member's result must match a direct
+//! computation over the live members' values.
 //!
-//! The members are plain nodes. Aggregates need no service, and 250 whole members take more than twice as long.
+//! The tests use plain nodes, because aggregates need no services and 250 full members take more than twice as long.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

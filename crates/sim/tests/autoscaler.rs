@@ -1,4 +1,4 @@
-//! Tasks and locks go on while machines are added and killed.
+//! Tasks and locks keep working while machines are added and killed.
 
 use std::time::Duration;
 

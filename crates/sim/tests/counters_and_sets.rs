@@ -1,4 +1,4 @@
-//! Counters, and sets whose elements come and go, when several nodes change them at the same time.
+//! Tests concurrent updates of counters and sets, including the removal of elements.
 
 use gossip_sim::{Scenario, Value, run};
 

@@ -1,4 +1,4 @@
-//! Timers follow measured round trips. A past lag, or jitter beside loss, must not make them long.
+//! Timeouts are derived from measured round-trip times. Past lag, or jitter combined with loss, must not inflate them.
 
 use gossip_sim::{Scenario, Value, builtin, run};
 

@@ -1,4 +1,5 @@
-//! Runs the scenarios of the basic table, except the largest, and messages over long paths. Each must keep its floors.
+//! Checks the regression thresholds (floors) of the basic scenarios, except the largest, and of broadcasts over
+//! high-latency paths.
 
 use gossip_sim::{Report, Row, floors, run};
 
@@ -31,7 +32,8 @@ fn every_row_keeps_its_floor() {
         let scenario = row.scenario().unwrap_or_else(|error| panic!("{error}"));
         let run = |seed| run(&scenario, seed, &mut |_| ()).unwrap_or_else(|error| panic!("{error}"));
         let mut report = Report::new(&scenario, (1..=crate::size(1, 3)).map(run).collect());
-        // The first seeds may be slow by chance, so all seeds decide after a miss. A miss on safety stays among them.
+        // The first seeds may be slow by chance, so run all seeds after a failure. A safety violation still fails,
+        // because the full set includes the first seeds.
         if row.floors.iter().any(|floor| !floor.judge(&report).holds) {
             report = Report::new(&scenario, (1..=row.seeds).map(run).collect());
         }

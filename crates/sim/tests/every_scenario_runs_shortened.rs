@@ -1,5 +1,5 @@
-//! Runs each built-in scenario in a shortened version. It must reach its end, measure what it is for, and keep the
-//! bounds that hold at any size.
+//! Runs a shortened version of each built-in scenario. It must complete, produce its metrics, and meet the bounds that
+//! apply at any size.
 
 use std::collections::BTreeSet;
 

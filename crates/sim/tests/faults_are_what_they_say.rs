@@ -1,4 +1,5 @@
-//! Each fault in a small cluster of real nodes, where its effect is obvious. Messages show what a node hears, and when.
+//! Tests each kind of fault in a small cluster, where its effect is obvious. Broadcasts show what a node receives, and
+//! when.
 
 use gossip_sim::{Scenario, SeedReport, Value, run};
 

@@ -1,4 +1,5 @@
-//! Only a write deletes, and a deletion frees its room.
+//! Checks with random key-value histories that only a write deletes data, and that the space of deleted keys is
+//! reclaimed.
 //!
 //! `GOSSIP_HISTORIES=7` or `GOSSIP_HISTORIES=0..300` chooses the seeds. One seed prints the history of each finding. Several
 //! seeds print the shortest history of each kind of finding.

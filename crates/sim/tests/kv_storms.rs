@@ -1,4 +1,4 @@
-//! Races for keys during storms: up to 100 of the 10 000 runs that the floors ask for.
+//! Concurrent writes to the same keys under heavy faults: up to 100 of the 10 000 runs that the thresholds specify.
 
 use gossip_sim::{Scenario, Value, builtin, run};
 

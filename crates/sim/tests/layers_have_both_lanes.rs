@@ -1,4 +1,4 @@
-//! Layers in a lab use the engine's network: its stream lane, and the cuts that the test makes.
+//! Layers in a `Lab` use the engine's network, including its stream transport and any links that the test cuts.
 
 use std::time::Duration;
 

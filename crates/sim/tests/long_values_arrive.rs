@@ -1,4 +1,4 @@
-//! Long values reach all members at the speed of the network, and at a cost that follows what a member lacks.
+//! Large values replicate at network speed, with traffic proportional to the data that a member is missing.
 
 use gossip_sim::{Scenario, Value, run};
 

@@ -1,4 +1,4 @@
-//! Late starts, orderly stops, scripts and rollouts break no promise.
+//! All guarantees hold across late starts, graceful shutdowns, short-lived members (scripts) and rollouts.
 
 use gossip_sim::weather::draw_members;
 use gossip_sim::{Scenario, ScenarioError, run};

@@ -1,4 +1,5 @@
-//! NAT appears in front of running members. All observers of a member may then be behind NAT, too.
+//! Moving running members behind NAT must not get any declared down, even if all of a member's observers are behind
+//! NAT.
 
 use gossip_sim::{Scenario, run};
 

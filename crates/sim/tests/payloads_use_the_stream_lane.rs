@@ -1,4 +1,5 @@
-//! Near members with a stream lane stream large payloads over fast links, and fall back to datagrams on slow ones.
+//! Nearby members with a stream transport use it for large payloads on fast links, and fall back to datagrams on slow
+//! ones.
 
 use gossip_sim::{Scenario, Value, run};
 

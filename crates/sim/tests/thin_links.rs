@@ -1,4 +1,4 @@
-//! A member behind a thin link gets its data once, in about the time of the link, and keeps its locks.
+//! A member on a low-bandwidth link receives its data once, at close to the link's rate, and keeps its locks.
 
 use gossip_sim::weather::judge;
 use gossip_sim::{Scenario, run};

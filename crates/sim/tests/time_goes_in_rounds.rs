@@ -1,4 +1,5 @@
-//! `driver.rounds`: real nodes run in rounds, as textbooks define them, and show the published figures.
+//! `driver.rounds`: real nodes run in the synchronous rounds of the textbook model, and reproduce the published
+//! figures.
 
 use gossip_sim::{Report, Scenario, SeedReport, Value, floors, run};
 

@@ -1,4 +1,4 @@
-//! Under endless churn no write is lost or repeated, and memory, disk and the bytes of a join stop growing.
+//! Under continuous churn no write is lost or applied twice, and memory, disk usage and join traffic stop growing.
 
 use std::time::Duration;
 

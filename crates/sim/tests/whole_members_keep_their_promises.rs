@@ -1,4 +1,4 @@
-//! Random runs of whole members break no promise, and a scenario file replays each of them.
+//! Random runs of full members violate no guarantee, and each can be replayed from a scenario file.
 
 use std::ops::RangeInclusive;
 

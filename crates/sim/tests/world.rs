@@ -1,4 +1,4 @@
-//! The world of the tests: its disks, stops, alarms and recorded events.
+//! Tests the `World` harness: its disks, shutdowns, alarms and recorded events.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
-//! A whole member in a loop over `std::net`, without a runtime and without a second thread. It works on tasks of the skill
-//! `upper`, takes the lock `example`, and writes its fencing token to the key `example/token`.
+//! A full member driven by a single-threaded `std::net` loop, without an async runtime.
 //!
-//! It has no disk and no stream lane. So it forgets everything when it stops, and large payloads travel in datagrams.
+//! It runs tasks that require the skill `upper`, acquires the lock `example`, and writes its fencing token to the key
+//! `example/token`. Because it has no disk and no stream transport, it loses all state when it stops, and sends large
+//! payloads in datagrams.
 
 use std::error::Error;
 use std::io::{self, ErrorKind};
@@ -17,7 +18,7 @@ use gossip_tasks::News;
 /// The result of the calls here.
 pub type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
-/// Longest time for which a turn waits, so that the caller can look at other things.
+/// Maximum time that a turn blocks, so that the caller can do other work.
 const MAX_WAIT: Duration = Duration::from_millis(100);
 /// Shortest timeout of the socket. The system refuses zero.
 const MIN_WAIT: Duration = Duration::from_millis(1);
@@ -62,7 +63,7 @@ impl Driver {
     /// Waits for a packet or a deadline, and does all that follows from it. Returns false once the member has left.
     ///
     /// # Errors
-    /// If the socket fails for good.
+    /// If the socket fails permanently.
     pub fn turn(&mut self) -> Result<bool> {
         self.receive()?;
 
@@ -78,7 +79,7 @@ impl Driver {
         Ok(!self.has_left)
     }
 
-    /// Gives the lock back, and begins to leave. Further turns hand the member's work over.
+    /// Releases the lock and begins to leave. Subsequent turns hand over the member's work.
     pub fn leave(&mut self) {
         let now = self.clock.now();
         let Member { node, services } = &mut self.member;
@@ -111,7 +112,7 @@ impl Driver {
         }
     }
 
-    /// Asks for the lock, unless there is a claim already. That is refused until the cluster has a committee.
+    /// Requests the lock, unless a claim exists already. The request fails until the cluster has a committee.
     fn claim_lock(&mut self) {
         let Member { node, services } = &mut self.member;
         if self.claim.is_none() && services.phase() == Phase::Ready {
@@ -125,12 +126,12 @@ impl Driver {
         let now = self.clock.now();
         let Member { node, services } = &mut self.member;
         match output {
-            // A name server may be slow. A program whose contacts are names asks it on another thread.
+            // DNS resolution can block. If your contacts are host names, resolve them on another thread.
             Output::Lookup(contact) => {
                 let found = contact.to_socket_addrs().map(Iterator::collect).map_err(|error| error.to_string());
                 services.handle_resolved(node, now, &contact, found);
             }
-            // Work that takes long needs another thread, too: this one has to answer probes.
+            // Long-running work also needs another thread, because this one must respond to probes.
             Output::Task(News::Run { id, task, .. }) => {
                 services.tasks().end(node, now, id, Ok(&task.payload.to_ascii_uppercase()));
             }

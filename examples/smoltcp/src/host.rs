@@ -1,5 +1,5 @@
-//! Stands in for a board. Its network device turns IP packets into the datagrams of a socket of the system, and back. So
-//! the sensor reaches real agents without root.
+//! Emulates a board on the host. Its network device translates between IP packets and datagrams on an OS socket, so the
+//! sensor can reach real agents without root privileges.
 
 extern crate std;
 
@@ -19,10 +19,10 @@ use smoltcp::wire::{HardwareAddress, IpCidr, IpProtocol, Ipv4Packet, Ipv4Repr, U
 
 use crate::{Result, Sensor, Settings};
 
-/// Longest time between two looks at `goes_on`.
+/// Maximum interval between calls to `goes_on`.
 const MAX_WAIT: Duration = Duration::from_millis(100);
 
-/// Runs a sensor for as long as `goes_on` says.
+/// Runs a sensor until `goes_on` returns false.
 ///
 /// # Errors
 /// If the socket cannot be opened, or the node refuses the settings.
@@ -122,7 +122,7 @@ impl TxToken for Outgoing<'_> {
         let packet = Ipv4Packet::new_unchecked(&bytes);
         if packet.next_header() == IpProtocol::Udp {
             let datagram = UdpPacket::new_unchecked(packet.payload());
-            // A wire loses packets without a word, too.
+            // Ignore errors, because a real link also drops packets silently.
             _ = self.0.send_to(datagram.payload(), (packet.dst_addr(), datagram.dst_port()));
         }
         result

@@ -1,7 +1,7 @@
 //! A sensor without an operating system: `gossip-core` over smoltcp's UDP, with encrypted packets and a name. It copies the
 //! key `sensor/command` to the key `sensor/state`.
 //!
-//! The board brings the network device, a clock, a random seed, and a generation that grows with each start.
+//! The board provides the network device, a clock, a random seed, and a generation that increases with each start.
 #![no_std]
 
 extern crate alloc;

@@ -7,10 +7,10 @@ const TODAY: u64 = 1_800_000_000_000;
 const NOW: Instant = Instant::ZERO;
 const KEYS: [[u8; 32]; 2] = [[2; 32], [3; 32]];
 
-/// Takes the bytes as a packet and as a message, and lays them over a valid list, view and saved state.
+/// Interprets the bytes as a packet and as a message, and overlays them on a valid list, view and saved state.
 ///
 /// # Panics
-/// If a reader panics, a stranger gets an answer, or the node takes a key that the admin has not signed.
+/// If a parser panics, an unknown sender gets a response, or the node accepts a key that the admin has not signed.
 pub fn access(bytes: &[u8]) {
     let admin = Admin::new(KeyPair::new(&[1; 32]), "");
     let invite = admin.found(&KEYS[0], &[4; 32], TODAY);

@@ -1,4 +1,4 @@
-//! Fuzz target for aggregates and reports of progress. One of three members lies about them.
+//! Fuzz target for aggregates and progress reports. One of the three members is Byzantine.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Bodies of the sections that are read apart from their packet. They are written by the page on the wire format.
+//! Generates the bodies of sections that are decoded separately from their packet, following `docs/wire-format.md`.
 
 use gossip_collections::varint;
 use gossip_core::wire::bulk::MAX_PARTS;
@@ -32,7 +32,7 @@ pub(crate) const TAGS: [u8; 19] = [
 /// Further tags, which are chosen behind [`Input::escape`].
 pub(crate) const ESCAPED_TAGS: [u8; 4] = [tag::KV_DOUBTING, tag::KV_INQUIRY, tag::MESSAGE_CURSOR, tag::MESSAGE_PAGE];
 
-/// Values that a section must have to concern its receiver.
+/// Values that a section must contain for its receiver to act on it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Aim {
     /// The short id of a message, or the short name of a member.

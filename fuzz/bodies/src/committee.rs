@@ -14,10 +14,10 @@ use crate::seats::round;
 /// Ends a datagram of the present version.
 const VERSION: [u8; 2] = [9, 0];
 
-/// Lets a member found a committee, and hands it the messages of the input.
+/// Bootstraps a committee on one member, and delivers the input's messages to it.
 ///
 /// # Panics
-/// If the committee panics, cannot read its own log, or wants to be called again and again.
+/// If the committee panics, cannot read its own log, or busy-loops.
 pub fn committee(bytes: &[u8]) {
     let mut input = Input(bytes);
     let faults = if input.flag() { Faults::Lies } else { Faults::Crashes };

@@ -1,4 +1,4 @@
-//! Fuzz target for the stream lane: any bytes on a connection, cut anywhere.
+//! Fuzz target for stream framing: arbitrary bytes on a connection, split at arbitrary points.
 
 use gossip_handle::frame::{Decoder, FrameError, HEADER_LEN, Item, encode};
 

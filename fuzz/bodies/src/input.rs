@@ -25,7 +25,7 @@ impl<'a> Input<'a> {
         usize::from(self.byte()) % bound
     }
 
-    /// Takes the next byte only if it is [`ESCAPE`]. Further choices go behind it, because another bound for
+    /// Consumes the next byte only if it is [`ESCAPE`]. Gate new choices on this, because changing a bound passed to
     /// [`Self::below`] would change the meaning of the committed inputs.
     pub(crate) fn escape(&mut self) -> bool {
         let Some(rest) = self.0.strip_prefix(&[ESCAPE]) else { return false };

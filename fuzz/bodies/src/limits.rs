@@ -1,4 +1,4 @@
-//! Limits that are small enough for an input to reach, and the memory that they allow.
+//! Configuration limits small enough for a fuzz input to reach, and the memory bounds derived from them.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Hosts on a network with both lanes. An input can cut a link, and lose or change a packet on its way.
+//! A simulated network with datagrams and streams. A fuzz input can cut a link, and drop or corrupt packets in flight.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -124,7 +124,7 @@ impl<H: Host> Network<H> {
         self.run_until(time, |_| false);
     }
 
-    /// Lets time pass until the hosts are as wanted. Returns false if the time is over before that.
+    /// Runs until `is_done` returns true. Returns false on timeout.
     pub(crate) fn run_until(&mut self, time: Duration, is_done: impl Fn(&[H]) -> bool) -> bool {
         let end = self.now + time;
         (0..self.hosts.len()).for_each(|at| self.settle(at));

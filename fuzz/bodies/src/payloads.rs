@@ -1,4 +1,4 @@
-//! Fuzz target for large broadcasts and large values, which travel in parts. One of three members lies about them.
+//! Fuzz target for large broadcasts and values, which are transferred in parts. One of the three members is Byzantine.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

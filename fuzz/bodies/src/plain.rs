@@ -1,4 +1,4 @@
-//! Fuzz target that compares the short path for plain values with the general one.
+//! Differential fuzz target that compares the store's fast path for plain values with the general path.
 
 use std::time::Duration;
 

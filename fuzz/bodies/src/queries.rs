@@ -1,5 +1,5 @@
-//! Fuzz target for the small protocols of whole members: queries, tests of reachability, opinions and metadata. One of
-//! three members lies in them.
+//! Fuzz target for the smaller protocols of full members: queries, reachability tests, trust ratings (opinions) and
+//! metadata. One of the three members is Byzantine.
 
 use std::time::Duration;
 
@@ -22,14 +22,14 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// Writes a message. It may name this query or round of an honest member.
 type Generator = fn(u64, &mut Input<'_>) -> Vec<u8>;
 
-/// The way of a message.
+/// How a message is transported.
 #[derive(Clone, Copy)]
 enum Place {
     Topic(&'static [u8]),
     Port(u8),
 }
 
-/// Each message by its name on the page on the wire format.
+/// All messages, by their names in `docs/wire-format.md`.
 const MESSAGES: [(&str, Place, Generator); 7] = [
     ("query", Place::Topic(topic::QUERY), question),
     ("request", Place::Port(port::QUERIES), request),

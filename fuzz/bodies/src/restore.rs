@@ -1,4 +1,4 @@
-//! Fuzz target for snapshots, valid or damaged, which a node restores before it continues.
+//! Fuzz target that restores a node from valid or corrupt snapshots, and then keeps running it.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Fuzz target for sealed packets: two members behind a network that loses, repeats, delays and changes them.
+//! Fuzz target for encrypted (sealed) packets: two members on a network that drops, replays, delays and corrupts them.
 
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ impl Pair {
         }
     }
 
-    /// Sends a packet in which one bit is another one.
+    /// Sends a packet with one bit flipped.
     fn send_changed(&mut self, input: &mut Input<'_>) {
         let (to, mut bytes) = self.recorded[input.below(self.recorded.len())].clone();
         let at = usize::from(u16::from_be_bytes(input.array())) % bytes.len();

@@ -1,4 +1,4 @@
-//! Model of the sections of a packet, which inputs choose and which are written and compared.
+//! A model of packet sections. Fuzz inputs generate instances, which are encoded and compared with the decoded result.
 
 use gossip_collections::varint;
 use gossip_core::NodeId;

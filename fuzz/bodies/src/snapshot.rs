@@ -1,4 +1,4 @@
-//! Damage to snapshots and other files that a member wrote.
+//! Corrupts snapshots and other files that a member has written.
 
 use std::hash::Hasher as _;
 

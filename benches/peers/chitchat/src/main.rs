@@ -1,4 +1,4 @@
-//! A member of chitchat with one round a second, its default failure detector and its latest wire format.
+//! Benchmark peer for chitchat, with one round per second, its default failure detector and its latest wire format.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

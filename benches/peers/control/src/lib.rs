@@ -1,4 +1,4 @@
-//! The part that all sides share: their arguments, and their connection to the runner.
+//! Argument parsing and the connection to the benchmark runner, shared by the peers of all compared libraries.
 //!
 //! Each program is one member: `peer-SIDE CONTROL MEMBERS BIND [CONTACT...]`. Its port is its name. The runner connects
 //! to the control address, and writes one command on each line:

@@ -1,4 +1,4 @@
-//! A member of foca with `Config::new_lan`, the postcard codec, and messages as custom broadcasts.
+//! Benchmark peer for foca, with `Config::new_lan`, the postcard codec, and messages as custom broadcasts.
 //!
 //! With the variable `TUNED` it detects crashes and delivers messages about as fast as gossip does.
 
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep_until};
 
-/// With the probe period of 1 s this is gossip's patience of 2.5 s.
+/// With the probe period of 1 s, this matches gossip's suspicion timeout of 2.5 s.
 const TUNED_SUSPICION: Duration = Duration::from_millis(1500);
 /// Calls of `broadcast` for each new message. Each call sends it to three members.
 const TUNED_BROADCASTS: usize = 2;

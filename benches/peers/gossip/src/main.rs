@@ -1,4 +1,4 @@
-//! A member on the tokio adapter with `Config::lan`. It encrypts if the variable `ENCRYPT` is set.
+//! Benchmark peer for the tokio adapter, with `Config::lan`. The environment variable `ENCRYPT` enables encryption.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! A member of libp2p's gossipsub over TCP, Noise and Yamux. It signs no messages, because no other side does.
+//! Benchmark peer for libp2p's gossipsub over TCP, Noise and Yamux. Like the other peers, it does not sign messages.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! A member of iroh-gossip with its default settings. Its endpoint has no relay, no discovery and no name server.
+//! Benchmark peer for iroh-gossip with its default settings. Its endpoint has no relay, discovery or DNS server.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,5 @@
-//! A member of the crate memberlist over UDP and TCP. Its key is its metadata, and messages use its broadcast queue.
+//! Benchmark peer for the memberlist crate over UDP and TCP. It stores its key as metadata, and sends messages through
+//! the broadcast queue.
 
 use std::borrow::Cow;
 use std::collections::HashSet;

@@ -1,7 +1,8 @@
-//! Whole members beside an autoscaler. It is not part of the stable interface.
+//! Simulates a cluster that is resized by an autoscaler. This module is not part of the stable interface.
 //!
-//! Three *lasting* members have disks, and reboot in turn. *Passing* members come under new names, and are killed in
-//! groups. All have the same configuration, and nobody steps in. `users` submits tasks, takes locks, and judges both.
+//! Three long-lived (*lasting*) members have disks and reboot in turn. Ephemeral (*passing*) members join under new
+//! names and are killed in groups. All have the same configuration, and no operator intervenes. `users` submits tasks,
+//! acquires locks and checks the results.
 
 mod users;
 
@@ -37,7 +38,7 @@ pub struct Autoscaler {
 }
 
 impl Autoscaler {
-    /// Plays a run. The error names the first promise that it has broken.
+    /// Runs the simulation. The error describes the first violated guarantee.
     pub fn run(self, seed: u64) -> Result<Figures, String> {
         let mut users = Users::new(World::new(seed));
         for member in 0..LASTING {

@@ -1,4 +1,4 @@
-//! The programs that use the cluster, and the checks of what they get.
+//! The task and lock clients of the autoscaler simulation, and the checks of their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub struct Figures {
     pub held: usize,
     /// The longest such wait.
     pub longest_hold: Duration,
-    /// Number of tasks that still wait so at the end.
+    /// Number of tasks still waiting for a killed holder at the end of the run.
     pub still_held: usize,
 }
 
@@ -87,7 +87,7 @@ impl Users {
         self.world.replace_disk(member, None);
     }
 
-    /// Stops a member in good order, right after it has accepted a task.
+    /// Shuts a member down gracefully, right after it has accepted a task.
     pub(super) fn stop(&mut self, member: usize) -> Result<(), String> {
         self.submit(member);
         self.claim.take_if(|(claimant, _)| *claimant == member);

@@ -1,5 +1,5 @@
-//! The clocks of a node: the time that all nodes share, shifted by the node's own jumps. A whole member has a new
-//! monotonic clock in each life, with an origin and a rate of its own.
+//! A node's clocks: the global simulation time, offset by injected clock jumps. A full member gets a new monotonic
+//! clock at each start, with its own origin and rate.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ impl Clock {
         self.stopped.get_or_insert(shared);
     }
 
-    /// Lets a stopped clock go on, and returns the time that it has missed.
+    /// Resumes a stopped clock, and returns how long it was stopped.
     pub(super) fn go_on(&mut self, shared: Instant) -> Option<Duration> {
         let since = self.stopped.take()?;
         let missed = self.now(shared).since(self.now(since));

@@ -1,4 +1,4 @@
-//! Asks nodes for their estimates of round trips between others.
+//! Samples each node's estimates of the round-trip times between other nodes.
 
 use super::World;
 use crate::trace::Observation;

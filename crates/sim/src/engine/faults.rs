@@ -22,7 +22,8 @@ pub(super) struct Memories {
 }
 
 impl Memories {
-    /// Draws all stop times in advance, so that old snapshots can be taken in time of every node that may be chosen.
+    /// Picks all stop times in advance, so that a stale snapshot can be taken early enough for any node that may be
+    /// chosen.
     pub(super) fn plan(stage: &mut Stage, spec: &Spec, event: usize, random: &mut Random) -> Self {
         let Action::Restart(restart) = &spec.events[event].action else { return Self::default() };
         let offsets = (0..spec.nodes).map(|_| random.between(Duration::ZERO, restart.spread)).collect::<Vec<_>>();

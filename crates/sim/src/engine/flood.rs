@@ -1,4 +1,4 @@
-//! Detects packets that grow without bound, so that such a run ends with an error instead of never.
+//! Detects runaway packet storms, so that the run fails instead of hanging.
 
 use gossip_core::Instant;
 

@@ -210,7 +210,7 @@ impl<L: Layer<u64>> Host<L> {
         self.topics.as_ref().is_none_or(|topics| topics.contains(topic))
     }
 
-    /// Ends the process, if one runs, without a goodbye. Returns its layer.
+    /// Kills the process, if one is running, without announcing a leave. Returns its layer.
     pub(crate) fn stop(&mut self, stage: &mut Stage, cause: Cause) -> Option<L> {
         self.inbox.clear();
         self.halted = false;
@@ -390,7 +390,7 @@ impl<L: Layer<u64>> Host<L> {
         !self.halted && self.process.as_ref().is_some_and(|process| process.layer.has_news())
     }
 
-    /// Takes everything that the node has to offer: events, packets and its next deadline.
+    /// Polls the node for all events and packets, and for its next deadline.
     pub(crate) fn drain(&mut self, stage: &mut Stage) -> Result<(), String> {
         if self.takes_turns { Ok(()) } else { self.flush(stage, usize::MAX) }
     }

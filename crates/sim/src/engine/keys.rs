@@ -1,4 +1,4 @@
-//! The keyring of a machine. The simulator opens sealed packets with it, because metrics count their contents.
+//! A machine's keyring. The simulator uses it to decrypt packets, because the metrics inspect their contents.
 
 use aes_gcm_siv::Aes256GcmSiv;
 use aes_gcm_siv::aead::{AeadInOut as _, KeyInit as _};

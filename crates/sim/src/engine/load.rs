@@ -1,4 +1,4 @@
-//! The load from applications: broadcasts and writes.
+//! Generates application load: broadcasts and writes.
 
 use std::time::Duration;
 

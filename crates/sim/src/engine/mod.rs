@@ -60,9 +60,11 @@ pub struct Progress {
     pub of: Duration,
 }
 
-/// An invalid run: a node broke a promise that holds in every scenario. For example, it reported another member table
-/// than it holds, delivered a message that nobody sent, or asked for its timer endlessly. Whole members also break a
-/// promise if a check of their workloads fails, or if a part does not work again after the last event.
+/// A failed run, in which a node violated an invariant that applies to every scenario.
+///
+/// For example, its events did not match its member table, it delivered a message that nobody sent, or its timer fired
+/// endlessly. With full members, a run also fails if a workload check fails, or if a subsystem does not recover after
+/// the last event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunError {
     /// The scenario's name.
@@ -89,7 +91,7 @@ impl std::error::Error for RunError {}
 /// `progress` is called about a hundred times.
 ///
 /// # Errors
-/// Fails if a node breaks a promise that holds in every scenario. See [`RunError`].
+/// Fails if a node violates an invariant that applies to every scenario. See [`RunError`].
 ///
 /// # Panics
 /// Panics only if a node does. The seed is then printed to standard error.
@@ -100,8 +102,8 @@ pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(Progress)) -
 /// Takes the lines of a trace, each with its virtual time.
 pub(crate) type Tracer<'a> = &'a mut dyn FnMut(Duration, &str);
 
-/// As [`run`], and also returns by metric the last thing that each part of whole members has waited for.
-/// For a lasting scenario that is the place of each finding, and `trace` gets its member events.
+/// Like [`run`], but also returns, by metric, what each subsystem of the full members last waited for. With permanent
+/// faults, it returns where each finding occurred instead, and `trace` receives the membership events.
 pub(crate) fn run_with_waits(
     scenario: &Scenario,
     seed: u64,
@@ -201,7 +203,7 @@ impl<'a> World<'a> {
             (0..spec.events.len()).map(|event| Random::new(seed, Stream::Event(event))).collect::<Vec<_>>();
         let is_watched = spec.member.is_some() || spec.is_lasting;
         let mut stage = Stage::new(spec, seed, if is_watched { Trace::Floods } else { Trace::All });
-        // Obstacles of the first moment are there before the first packet.
+        // Obstacles that start at time zero must be in place before the first packet.
         let is_first = |event: &usize| {
             let Event { at, action } = &spec.events[*event];
             at.is_zero() && matches!(action, Action::Obstacle(_))

@@ -22,7 +22,7 @@ use crate::trace::Uplinks;
 #[derive(Debug)]
 pub(crate) struct Network {
     pub(crate) spec: Spec,
-    /// Cuts that a test makes. They may have one direction, and spare packets that are in flight.
+    /// Links cut by a test. A cut may be one-way, and does not affect packets already in flight.
     pub(crate) reaches: Option<Reaches>,
     pub(crate) obstacles: Obstacles,
     random: Random,
@@ -116,7 +116,7 @@ impl Network {
         let Some(departs) = departs else { return [None; 2] };
         let Some(crossed) = self.cross_thin_link(now, (from, to), len, Lane::Datagram) else { return [None; 2] };
         let departs = departs.max(crossed);
-        // Every packet draws its fate, even if a partition stops it, so that partitions do not change other fates.
+        // Draw random numbers even for packets that a partition blocks, so that partitions do not affect other packets.
         let lost = match self.round {
             Some(round) => self.loses_contact(round, from, to),
             None => self.random.chance(self.spec.loss),

@@ -1,4 +1,4 @@
-//! The process that runs on a simulated machine, and its report to the trace of all that its node says and holds.
+//! The process on a simulated machine. It reports its node's events and state to the trace.
 
 use std::collections::BTreeSet;
 

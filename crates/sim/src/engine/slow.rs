@@ -1,4 +1,5 @@
-//! Nodes that run badly: paused in turn, late, with lossy links, or with a clock that jumps.
+//! Faults that degrade running nodes: repeated pauses, delayed reads, lossy links and clock jumps. Also applies keyring
+//! changes.
 
 use super::World;
 use super::stage::Step;

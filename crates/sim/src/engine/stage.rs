@@ -52,7 +52,7 @@ pub(crate) struct Stage {
 /// The part of a run that is reported to the metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trace {
-    /// All that nodes say and hold. They have no layers.
+    /// All events and state of the nodes, which run without layers.
     All,
     /// Nothing, but a flood of packets ends the run. Workloads watch the members.
     Floods,

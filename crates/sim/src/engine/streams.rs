@@ -95,7 +95,7 @@ impl Stage {
             let Some(frame) = connection.frames.front_mut() else { return };
             let thin = self.network.thin.as_ref().filter(|thin| thin.pipe(from, to).is_some());
             let thin_wait = thin.and_then(|thin| thin.stream_wait(self.now, from, to));
-            // Chance decides which of several streams finds the room.
+            // Randomise the wait, so that any of the competing streams may get the free capacity.
             let thin_wait = thin_wait.map(|wait| self.streams.random.between(wait, wait * 9 / 8));
             if let Some(wait) = self.network.uplink_wait(self.now, from, WINDOW).max(thin_wait) {
                 self.queue.push(self.now + wait, 1, Due::At(from, Input::Pump { to }));

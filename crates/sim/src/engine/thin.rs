@@ -1,4 +1,4 @@
-//! The thin link of one node: a drop-tail queue in each direction, and a count of the bytes that are sent into it.
+//! One node's low-bandwidth (*thin*) link: a drop-tail queue in each direction, and a count of the bytes offered to it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

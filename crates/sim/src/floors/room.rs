@@ -1,7 +1,8 @@
 //! Turns the thresholds of a table into the bounds that are checked.
 //!
-//! Any change to a protocol draws other runs from the same seeds. So an upper threshold on time or bytes bounds the
-//! median of the seeds, with some room, and the worst seed gets a wider bound. All other thresholds apply as written.
+//! Any protocol change produces different runs from the same seeds. An upper threshold on time or bytes therefore
+//! bounds the median over all seeds, with some margin, and the worst seed gets a wider bound. All other thresholds
+//! apply as written.
 
 use serde::Deserialize;
 
@@ -12,7 +13,7 @@ const MEDIAN_PERCENT: f64 = 110.0;
 /// Default bound on the worst seed, in percent of the threshold.
 const WORST_PERCENT: f64 = 200.0;
 
-/// Metrics of time. A metric that is neither here nor in [`BYTES`] counts as safety, and gets no room.
+/// Time metrics. A metric that is neither here nor in [`BYTES`] is a safety metric, and gets no margin.
 const TIME: &[&str] = &[
     "broadcast.bulk.t100_max_ms",
     "broadcast.calm_s",

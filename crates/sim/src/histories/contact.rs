@@ -1,4 +1,4 @@
-//! Decides whether a member can tell that it may have missed a renewal, by the conditions that `docs/keys.md` states.
+//! Decides whether a member can detect that it may have missed a TTL renewal, using the conditions in `docs/keys.md`.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Heals the cluster and checks its values. The end of a history also deletes all keys, and checks that their room is free.
+//! Heals the cluster and checks its values. At the end of a history, also deletes all keys and checks that their space
+//! is reclaimed.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use super::values::Kind;
 const FIRST_REPAIR_WAIT: Duration = Duration::from_secs(15);
 /// Number of those checks. The last one comes after about half an hour.
 const REPAIR_CHECKS: u32 = 7;
-/// Number of checks for free room. The last one comes after eight times `kv.tombstone_ttl`.
+/// Number of checks that space was reclaimed. The last one comes after eight times `kv.tombstone_ttl`.
 const ROOM_CHECKS: u32 = 12;
 /// The probability that expired keys overflow their memory limit, if a member is down at the end.
 const FLOOD_CHANCE: f64 = 0.2;

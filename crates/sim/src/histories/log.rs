@@ -1,4 +1,4 @@
-//! Makes the writes of one key, and records them with the values that each member has shown.
+//! Performs the writes to one key, and logs them together with the values observed on each member.
 
 use std::time::Duration;
 
@@ -69,7 +69,7 @@ pub(super) struct Reading {
     pub(super) deadline: Option<Instant>,
 }
 
-/// The past of a key at one member. It ends with the member's disk.
+/// A key's history on one member. It is reset when the member loses its disk.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Replica {
     /// Whether the member has started, and has not lost its disk since.

@@ -1,10 +1,11 @@
-//! Random histories of expiry, deletion and room on bare nodes. They are not part of the stable interface.
+//! Randomised tests of key expiry, deletion and garbage collection on bare nodes. This module is not part of the stable
+//! interface.
 //!
-//! In a history, one to five members write keys of all types, renew and clear their TTLs, and delete them. Meanwhile
-//! they are cut off, paused, killed and replaced. Each write of a key is one bit, so a value tells which writes it
-//! includes. The checker derives the right values from a log of the writes.
+//! In each run (a *history*), one to five members write keys of all types, renew and clear their TTLs, and delete them,
+//! while being partitioned, paused, killed and replaced. Each write to a key is encoded as one bit, so a value shows
+//! which writes it includes. The checker derives the permitted values from a log of the writes.
 //!
-//! A wrong outcome is a [`Finding`], unless a known [`Limit`] of the store explains it. [`Service`] is a steady
+//! An incorrect outcome is a [`Finding`], unless a known [`Limit`] of the store explains it. [`Service`] is a steady
 //! workload that runs for weeks.
 
 mod checker;

@@ -1,4 +1,4 @@
-//! The findings of a history, and the events that explain them.
+//! The violations found in a random key-value history, and the events that led to them.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -40,7 +40,8 @@ pub enum Violation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Limit {
-    /// A deleted count keeps its room if its writer has vanished. That writer could return and add to its old total.
+    /// A deleted count is not garbage-collected if its writer has vanished, because that writer could return and add to
+    /// its old total.
     VanishedWriter,
     /// The record of a deleted count expires with its key. A member that missed the deletion brings the count back.
     ExpiredRecord,
@@ -80,7 +81,7 @@ pub struct Outcome {
     pub writes: usize,
 }
 
-/// The checker's objection to a value.
+/// A violation that the checker found in a value.
 pub(super) struct Verdict {
     pub(super) violation: Violation,
     pub(super) exemption: Option<Limit>,

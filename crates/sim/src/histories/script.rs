@@ -1,4 +1,4 @@
-//! Draws and plays the writes and faults of a history.
+//! Generates and executes the writes and faults of a random key-value history.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

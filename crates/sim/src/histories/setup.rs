@@ -1,4 +1,4 @@
-//! Draws the size and the settings of a history's cluster.
+//! Generates the cluster size and settings for a random key-value history.
 
 use std::time::Duration;
 
@@ -16,9 +16,9 @@ pub(super) const SHORT_RETENTION: Duration = Duration::from_secs(60);
 pub struct Hazards {
     /// Whether writes may have TTLs.
     pub ttls: bool,
-    /// Whether members may have low limits, and must free the room of deleted keys.
+    /// Whether members may have low limits, and must reclaim the space of deleted keys.
     pub limits: bool,
-    /// Whether members may lose their disks, or vanish for good.
+    /// Whether members may lose their disks or disappear permanently.
     pub lost_disks: bool,
 }
 

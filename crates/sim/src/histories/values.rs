@@ -1,7 +1,7 @@
-//! Writes and reads values of all types so that each value tells which writes it includes.
+//! Encodes and decodes values of all types so that each value shows which writes it includes.
 //!
 //! Write number `n` adds 2^n to a count, or stores `n` as an element or value. Flags, maxima and minima do not show
-//! concurrent writes, so their dots identify the writes.
+//! concurrent writes, so their writes are identified by dots (pairs of a writer and its counter).
 
 use gossip_core::Identity;
 use gossip_core::kv::crdt::{Stamp, Value as _};

@@ -1,13 +1,13 @@
-//! `accuracy.*`: false verdicts about running nodes.
+//! `accuracy.*`: false positives of the failure detector.
 //!
-//! A verdict is a (node, generation, incarnation) that any node considers down. It is false if the node runs under that
-//! generation, unless a partition, pause, lag or link fault affected the node in the last 10 s. False verdicts about
-//! nodes that such a fault has ever affected are also counted separately. A verdict that was passed while the process
-//! was down stays true, however late it spreads. A Down event is false if no fault had affected its subject by then.
-//! Later faults are no excuse.
+//! A *verdict* is a (node, generation, incarnation) that any node considers down. It is false if the node is running
+//! under that generation, unless a partition, pause, lag or link fault affected the node in the last 10 s. False
+//! verdicts about nodes that such a fault has ever affected are also counted separately. A verdict reached while the
+//! process was down stays true, however late it spreads. A `Down` event is false if no fault had affected its subject
+//! by then, regardless of later faults.
 //!
-//! A node with a link fault may be cut off, and then has to consider the others down. That is its own view. Such a verdict
-//! is counted apart, and is false once a node without a link fault holds it.
+//! A node with a link fault may be isolated, and is then expected to consider the others down. Its verdicts are counted
+//! separately, and become false only once a node without a link fault holds them.
 
 use std::collections::BTreeSet;
 

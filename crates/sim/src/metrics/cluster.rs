@@ -1,4 +1,4 @@
-//! Live nodes, and which of them hold each other alive. All other metrics build on this.
+//! Tracks which nodes are live, and which of them consider each other alive. All other metrics build on this.
 //!
 //! A pair (a, b) of live nodes is *up* if a's table holds b alive or suspect, under b's current generation. A suspect
 //! counts because it may refute, and every protocol treats it as a member. The number of up pairs is updated with each

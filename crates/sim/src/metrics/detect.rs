@@ -1,10 +1,10 @@
 //! `detect.*`: how fast nodes notice a crash.
 //!
-//! The first suspicion and the first verdict are those about a node of the last crash. Afterwards every live node must
-//! consider every crashed node down, unless it restarted after a crash, or a fault of its own affected it at the last
-//! crash or later. A partition is no excuse, since all nodes must agree again afterwards. Nodes that churn removes are
-//! not crashed nodes. A node that first started after the crash need not have heard of it, but must not hold a crashed
-//! node live.
+//! The times to the first suspicion and to the first declaration of failure refer to the nodes of the last crash. Every
+//! live node must eventually consider every crashed node down, unless it restarted after a crash, or had a fault of its
+//! own at or after the last crash. A partition does not exempt a node, because all nodes must agree once it heals.
+//! Nodes removed by churn do not count as crashed. A node that first started after the crash need not know about it,
+//! but must not consider a crashed node live.
 
 use std::collections::BTreeSet;
 

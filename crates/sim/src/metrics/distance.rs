@@ -1,6 +1,6 @@
 //! `rtt.error_p50`, `rtt.known`: how well nodes estimate round trips between others from network coordinates.
 //!
-//! The median relative error of all estimates at the end, and the share of questions that had an answer.
+//! Reports the median relative error at the end of the run, and the fraction of queries that returned an estimate.
 
 use gossip_core::Instant;
 

@@ -1,4 +1,4 @@
-//! `heal*`: time and traffic until the cluster is whole again after its last partition.
+//! `heal*`: time and traffic until all live nodes consider each other live again after the last partition.
 
 use std::collections::BTreeSet;
 

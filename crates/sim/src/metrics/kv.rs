@@ -1,4 +1,4 @@
-//! `kv.*`: how fast writes spread, their traffic, and whether entries came back, got lost or stayed different.
+//! `kv.*`: replication latency and traffic, and whether entries were resurrected, were lost or diverged.
 
 use std::collections::BTreeMap;
 

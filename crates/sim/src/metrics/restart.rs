@@ -1,5 +1,5 @@
-//! `restart.t100_s`: time from the last restart until all live nodes hold each other alive under their current
-//! generations. A row from a previous life counts only if that life had the same generation.
+//! `restart.t100_s`: time from the last restart until all live nodes consider each other alive under their current
+//! generations. A member table entry from before the restart counts only if the generation is unchanged.
 
 use gossip_core::Instant;
 

@@ -1,4 +1,4 @@
-//! Hand-written traces for tests.
+//! Builds synthetic traces for testing the metrics.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! `traffic.*`: the traffic of nodes while nothing happens.
+//! `traffic.*`: the traffic of nodes in the steady state.
 
 use gossip_core::Instant;
 

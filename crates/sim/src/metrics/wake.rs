@@ -1,8 +1,9 @@
-//! `pause.back_s`: time until a suspended node is held alive again after it resumes.
+//! `pause.back_s`: time until a suspended node is considered alive again after it resumes.
 //!
-//! A node is back once every live node that no pause, lag or link fault ever affected holds it alive. The slowest
-//! return counts. A node that is suspended again, or reaches the end of the run, before it is back has never returned.
-//! Nodes that resume in the last second of the run are ignored, because too little of their return is seen.
+//! A node is back once it is considered alive by every live node that has never had a pause, lag or link fault. The
+//! metric is the slowest such recovery. It is unfinished if a node is suspended again, or the run ends, before the node
+//! is back. Nodes that resume in the last second of the run are ignored, because there is too little time to observe
+//! them.
 
 use gossip_core::Instant;
 

@@ -1,4 +1,4 @@
-//! The events that only a scenario with `lasting = true` has, and the faults of such a scenario by node.
+//! Scenarios with permanent faults (`lasting = true`): their additional events, and the faults that affect each node.
 
 use std::fmt;
 use std::time::Duration;
@@ -113,7 +113,7 @@ impl Fault {
         !matches!(self.effect, Effect::Nat | Effect::Turns { .. } | Effect::Unread | Effect::Limits)
     }
 
-    /// Whether the healthy part never hears the nodes again in a run of this duration.
+    /// Whether the nodes stay silent towards the healthy nodes until the end of a run of this duration.
     pub(crate) fn silences(&self, duration: Duration) -> bool {
         let is_silent = match self.effect {
             Effect::Paused { stop } => stop >= duration,
@@ -205,7 +205,7 @@ impl Spec {
         Ok(own)
     }
 
-    /// The healthy part: the nodes without an outage that stays, and with room for all members.
+    /// The healthy part: the nodes that have no permanent outage and can store the whole member table.
     pub(crate) fn healthy(&self) -> Vec<usize> {
         let mut outages = self.faults();
         outages.retain(|fault| fault.is_outage() && fault.until.is_none());

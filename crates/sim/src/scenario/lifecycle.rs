@@ -1,4 +1,4 @@
-//! The ordinary life of whole members in a scenario: how they are set up, started, stopped and replaced.
+//! Scenario settings and events for the lifecycle of full members: setup, start, shutdown and replacement.
 
 use std::time::Duration;
 
@@ -14,14 +14,14 @@ use super::spec::Who;
 pub(super) const OPERATIONS: [&str; 4] = ["start", "stop", "script", "rollout"];
 /// Maximum number of hosts, of zones, and of the members and calls of one event.
 const MAX_COUNT: usize = 1000;
-/// Shortest time of a look-up.
+/// Minimum DNS resolution time.
 pub(crate) const FAST_LOOKUP: Duration = Duration::from_millis(1);
 
 /// The machines and the configuration of whole members.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Setup {
     pub(crate) contacts: Contacts,
-    /// Longest time of a look-up.
+    /// Maximum DNS resolution time.
     pub(crate) lookup: Duration,
     pub(crate) diskless: Vec<usize>,
     pub(crate) hosts: Option<usize>,
@@ -39,7 +39,7 @@ pub(crate) enum Contacts {
     Others,
     /// The members of `join.via`, as in one invite for all.
     Same,
-    /// One name for all lasting members that run.
+    /// One DNS name that resolves to all running long-lived members.
     Service,
 }
 
@@ -54,7 +54,7 @@ pub(crate) enum Seats {
 pub(crate) enum Operation {
     /// New members join.
     Start { count: usize, has_disk: bool },
-    /// Members make their last calls and stop in good order. Without `down` they do not return.
+    /// Members make their last calls and shut down gracefully. Without `down`, they do not restart.
     Stop { who: Who, spread: Duration, calls: usize, down: Option<Duration> },
     /// New members without disks make their calls when they are ready, and stop `lasts` later.
     Script { count: usize, calls: usize, lasts: Duration },
@@ -128,7 +128,7 @@ fn read_time(section: &mut Section<'_>, key: &'static str) -> Result<Option<Dura
     section.optional(key).map(|field| field.duration()).transpose()
 }
 
-/// Reads one of some words. The first one is the default.
+/// Parses one of a fixed set of keywords. The first is the default.
 fn read_choice<T: Copy>(section: &mut Section<'_>, key: &'static str, all: &[(&str, T)]) -> Result<T, ScenarioError> {
     let Some(field) = section.optional(key) else { return Ok(all[0].1) };
     let text = field.text()?;

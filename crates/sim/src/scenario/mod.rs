@@ -105,12 +105,12 @@ impl Scenario {
         self.spec.nodes
     }
 
-    /// Whether its nodes are whole members, as the section `[member]` says.
+    /// Whether the scenario has a `[member]` section, and therefore runs full members.
     pub fn has_members(&self) -> bool {
         self.spec.member.is_some()
     }
 
-    /// Whether its faults stay and only its healthy part is judged, as the key `lasting` says.
+    /// Whether the scenario sets `lasting`: faults may be permanent, and only the healthy nodes are checked.
     pub fn is_lasting(&self) -> bool {
         self.spec.is_lasting
     }

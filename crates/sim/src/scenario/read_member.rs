@@ -1,4 +1,4 @@
-//! Reads the section and the events of scenarios with whole members.
+//! Parses the `[member]` section and the workload events of scenarios with full members.
 
 use std::num::NonZeroU32;
 use std::time::Duration;

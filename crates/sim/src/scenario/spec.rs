@@ -28,7 +28,7 @@ pub(crate) struct Spec {
     pub(crate) keyring: Vec<u8>,
     /// The settings of whole members. Without them the nodes are plain ones.
     pub(crate) member: Option<Member>,
-    /// Whether the healthy part is judged while the faults around it stay.
+    /// Whether faults may be permanent, with only the healthy nodes being checked.
     pub(crate) is_lasting: bool,
     /// Sorted by time. Events at the same time keep the order of the file.
     pub(crate) events: Vec<Event>,
@@ -93,7 +93,7 @@ pub(crate) struct Member {
     pub(crate) disk: Duration,
     /// Largest share by which a clock is fast or slow.
     pub(crate) drift: f64,
-    /// The factor by which members remember tasks and permits for a shorter time.
+    /// The divisor applied to the retention periods of tasks and permits.
     pub(crate) horizons: std::num::NonZeroU32,
     /// The memory for tasks, if it is not the default.
     pub(crate) task_memory: Option<usize>,
@@ -250,7 +250,7 @@ pub(crate) enum Action {
         lasts: Duration,
     },
     Work(Work),
-    /// Each write takes this time, but ends with the event.
+    /// Each write takes this long, but completes no later than the end of the event.
     SlowDisk {
         who: Who,
         takes: Duration,
@@ -440,7 +440,7 @@ pub enum Filter {
     UdpOnly,
 }
 
-/// Processes that stop and run in turn.
+/// Processes that are repeatedly paused and resumed.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Pause {
     pub(crate) who: Who,

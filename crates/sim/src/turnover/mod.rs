@@ -1,8 +1,9 @@
-//! Endless churn: months in which short-lived members write, and in which all lasting members are replaced.
+//! Simulates months of continuous churn, in which short-lived members write and all long-lived members are replaced.
 //!
-//! Each *job* joins under an old or a new name, sets a key, adds to one counter, and leaves or is killed. Most do not wait
-//! for the cluster's keys. *Servers* delete the keys, and are cut off from each other for days. Some jobs and servers are
-//! killed with a write that only their disk has. That disk returns within 20 days, and then once more as a clone.
+//! Each short-lived member (a *job*) joins under an old or a new name, sets a key, increments a counter, and leaves or
+//! is killed. Most do not wait for the initial key sync. The long-lived members (*servers*) delete the keys, and are
+//! partitioned from each other for days. Some jobs and servers are killed with a write that exists only on their disk.
+//! That disk returns within 20 days, and then once more as a clone.
 
 pub(crate) mod net;
 mod oracle;
@@ -85,7 +86,7 @@ impl Turnover {
         Ok(run)
     }
 
-    /// Runs so many more jobs. Then it replaces a server, which it returns, so that a test can measure its memory.
+    /// Runs `jobs` more jobs, then replaces a server and returns it, so that a test can measure its memory.
     ///
     /// # Errors
     /// If a write is refused or lost, a count is wrong, a deleted value returns, or members do not converge.
@@ -242,7 +243,7 @@ impl Turnover {
         Ok(self.servers.iter().try_for_each(|server| self.oracle.check(self.net.node(*server), disks))?)
     }
 
-    /// Waits until all hosts on one's side hold the same.
+    /// Waits until all hosts on this host's side of the partition hold the same data.
     fn converge(&mut self, addr: u64) -> Checked {
         self.wait("the stores differ", |net| {
             let one = &net.hosts[&addr];

@@ -1,4 +1,4 @@
-//! A network on which nodes come and go. It keeps nothing of those that are gone.
+//! A simulated network for high churn. It retains no state for nodes that have been removed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Makes the writes of a run, and knows what the store must hold after them.
+//! Performs the writes of a churn run, and tracks the expected contents of the store.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +41,7 @@ impl Oracle {
         }
     }
 
-    /// Checks a node that has all writes, but those on `disks` disks that are away. Each of them has one addition.
+    /// Checks a node that has all writes except those on `disks` offline disks, each of which holds one increment.
     pub(super) fn check(&self, node: &Node<u64>, disks: usize) -> Result<(), String> {
         let count = node.kv().content(Scope::Shared, COUNTER).unwrap_or_default().counter().get();
         let expected = self.additions - disks as u64;

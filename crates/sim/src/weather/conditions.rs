@@ -1,4 +1,5 @@
-//! The conditions of a network. Each can be removed, and all together can be written as a scenario file.
+//! The settings and events of a random scenario. They can be removed individually for shrinking, and written out as a
+//! scenario file.
 
 use std::fmt;
 

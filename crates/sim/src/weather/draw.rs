@@ -1,4 +1,4 @@
-//! Draws a whole network from a seed: its size, its treatment of packets, its load and its faults.
+//! Generates a random scenario from a seed: cluster size, network behaviour, load and faults.
 
 use super::conditions::{Conditions, Event};
 use crate::random::{Random, Stream};

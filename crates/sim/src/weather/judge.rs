@@ -1,8 +1,8 @@
 //! Bounds for the run of any scenario, derived from the latencies, losses and links of its network.
 //!
-//! A member on a thin link gets a load of half to twice that link. At most 1.6 times the payload may be sent into the
-//! link. The link may be busy for twice the payload's time, plus 5 s. Both bounds are five times wider for pushed
-//! messages and writes.
+//! A member on a low-bandwidth link receives a load of half to twice the link's rate. At most 1.6 times the payload may
+//! be offered to the link, which may be busy for twice the payload's transmission time, plus 5 s. Pushed messages and
+//! writes count five times towards the payload in both bounds.
 //!
 //! A run can miss a bound without losing data. These are the likely causes:
 //!
@@ -89,11 +89,11 @@ fn judge_cluster(spec: &Spec, report: &SeedReport) -> Vec<Bound> {
         judge.traffic(&mut bounds);
     }
     if spec.network.thin.is_some() || judge.any(|action| matches!(action, Action::Obstacle(_))) {
-        // The bounds of speed and bytes are those of direct paths that have room.
+        // The time and traffic bounds assume direct paths with spare capacity.
         bounds.retain(|bound| bound.limit == 0.0 || bound.metric == "heal_s" || bound.metric == "detect.all_down_s");
     }
     if super::senders::do_all_publish(spec) && judge.any(|action| matches!(action, Action::Partition(_))) {
-        // The other bounds of messages are those of a whole cluster, and these messages wait for the end of the cut.
+        // The other broadcast bounds assume a connected cluster, but these messages wait for the partition to heal.
         bounds.retain(|bound| bound.limit == 0.0 || !bound.metric.starts_with("broadcast."));
         judge.at_most(&mut bounds, "broadcast.heal_s", judge.heal_time());
     }
@@ -155,7 +155,7 @@ impl Judge<'_> {
             _ => None,
         }) >= 1.0
         {
-            // Nobody may be left who lived through the crash.
+            // There may be no remaining node that was running at the time of the crash.
             return;
         }
         // A probe detects the crash, other members confirm it, and the news spreads.

@@ -1,4 +1,5 @@
-//! Draws the ordinary life of a cluster: its setup, late starts, orderly stops, scripts and rollouts.
+//! Generates random routine operations: cluster setup, late starts, graceful shutdowns, short-lived members (scripts)
+//! and rollouts.
 
 use super::conditions::Conditions;
 use super::draw::{Dice, millis};
@@ -8,7 +9,7 @@ use crate::engine::PATIENCE;
 /// Maximum number of members at the beginning. Operations add more.
 const MAX_NODES: usize = 6;
 
-/// The parts of a drawn setup that limit the operations. Runs keep to what the manual tells an operator.
+/// The parts of a generated setup that restrict operations, so that runs follow the documented operating procedures.
 struct Limits {
     has_committee: bool,
     /// Whether the committee would end if all members stopped or were killed.

@@ -1,4 +1,4 @@
-//! Draws a run of whole members from a seed, and bounds the time that they need after its last event.
+//! Generates a random scenario of full members from a seed, and bounds their recovery time after the last event.
 
 use super::Bound;
 use super::conditions::{Conditions, Event};
@@ -13,9 +13,11 @@ use crate::weather::thin::{self, Mode};
 /// The second at which the committee is founded. Workloads begin one second later.
 pub(super) const FOUNDING: u64 = 3;
 
-/// Draws the conditions of a run of three to nine whole members: network, disks, clocks, workloads and faults.
-/// Two seeds in five draw the troubles of a long service: absences, wrong dates, slow disks and old copies. Of the
-/// others, an even seed draws late starts, orderly stops, scripts and rollouts, and fewer faults.
+/// Generates a run of three to nine full members: network, disks, clocks, workloads and faults.
+///
+/// Two seeds in five generate the faults of a long-running cluster: absences, wrong wall clocks, slow disks and stale
+/// backups. Of the others, even seeds generate late starts, graceful shutdowns, scripts and rollouts, with fewer
+/// faults.
 pub fn draw_members(seed: u64) -> Conditions {
     if let Some(drawn) = thin::draw(seed, Mode::Members) {
         return drawn;
@@ -79,7 +81,7 @@ impl Dice {
         list(&self.0.choose((0..nodes).collect(), count))
     }
 
-    /// Founds a committee, often at all members at once. A rival founding shares a seat with it.
+    /// Bootstraps a committee, often on all members concurrently. A competing bootstrap shares a seat with it.
     fn founding(&mut self, drawn: &mut Conditions, kind: &str) {
         let count = self.one_of(&[1, 2, 3, 3, 3, 4, 5, 5, 7]);
         let mut seats = self.0.choose((0..drawn.nodes).collect(), count);
@@ -97,7 +99,7 @@ impl Dice {
         let (nodes, lasts) = (drawn.nodes, 2 + self.below(16));
         let what = match (self.below(20), committee) {
             (0..=2, _) => {
-                // Members often restart after they have given up those on the other side.
+                // Members often restart after they have declared those on the other side down.
                 let lasts = lasts + self.below(10);
                 if self.chance(0.6) {
                     let (at, count) = (at + lasts / 2 + self.below(lasts / 2), self.one_of(&[1, nodes, nodes]));
@@ -136,7 +138,7 @@ impl Dice {
             }
             (12, _) if at > FOUNDING => return self.restart(drawn, at, 1, "lost", 5000.0),
             (14..=16, _) => {
-                // A series of quick restarts meets more decisions and writes halfway.
+                // A series of quick restarts interrupts more decisions and writes.
                 for at in (at..at + lasts).step_by(2) {
                     let count = 1 + self.0.below(nodes);
                     self.restart(drawn, at, count, "kept", 300.0);
@@ -161,7 +163,7 @@ impl Dice {
         ((down + spread) / 1000.0).ceil() as u64
     }
 
-    /// Draws some of the workloads, which go on until the second `end`. Few at a time reach states that all together miss.
+    /// Picks a subset of the workloads, to run until second `end`. Small subsets reach states that the full set misses.
     pub(super) fn workloads(&mut self, drawn: &mut Conditions, end: u64, has_committee: bool) {
         // Sealing and signing take most of the time of their runs, so these get less load.
         let is_costly = drawn.is_sealed || drawn.events.iter().any(|event| event.what.contains("byzantine = true"));
@@ -213,7 +215,7 @@ fn state_transfer_seconds(spec: &Spec) -> f64 {
     spec.nodes.saturating_sub(seats) as f64 * bytes * 8.0 / rate as f64
 }
 
-/// Bounds the times of all parts, given the seconds in which the cluster has to be one again.
+/// Bounds the recovery time of each subsystem, given the seconds allowed for membership to converge.
 pub(super) fn judge(spec: &Spec, report: &SeedReport, heal: f64) -> Vec<Bound> {
     // A lock of a killed member passes on after its lease, and the work in flight has to end.
     let work = spec.works().map(|work| work.lasts.as_secs_f64()).fold(0.0, f64::max);

@@ -1,8 +1,9 @@
-//! Random scenarios (weather): randomly drawn networks, and runs judged by bounds that follow from the network itself.
+//! Randomly generated scenarios (*weather*), checked against bounds derived from each scenario's network.
 //!
-//! [`draw()`] creates the conditions for a seed, [`judge()`] compares a run with the bounds of its network, and
-//! [`Examination::shrink`] removes all conditions that a finding does not need. [`draw_members`] draws whole members.
-//! [`draw_lasting`] draws faults that stay, and [`draw_lasting_members`] draws them for whole members.
+//! [`draw()`] generates the conditions for a seed, [`judge()`] compares a run with its bounds, and
+//! [`Examination::shrink`] removes the conditions that are not needed to reproduce a failure. [`draw_members`]
+//! generates scenarios with full members, [`draw_lasting`] with permanent faults, and [`draw_lasting_members`] with
+//! both.
 
 mod conditions;
 mod draw;
@@ -43,8 +44,8 @@ pub fn examine(conditions: Conditions, progress: &mut dyn FnMut(Progress)) -> Ex
     examine_and_count(conditions, progress).0
 }
 
-/// As [`examine`], and also returns how often whole members have reached each situation of a start or a stop. A run
-/// that ends with an error has no counts.
+/// Like [`examine`], but also returns the coverage counts for the startup and shutdown situations of full members. A
+/// run that ends with an error has no counts.
 pub fn examine_and_count(
     conditions: Conditions,
     progress: &mut dyn FnMut(Progress),
@@ -63,8 +64,8 @@ pub struct Details {
     pub waits: BTreeMap<&'static str, String>,
     /// By the metric of a lasting run: the members and the time at which it was worst.
     pub places: BTreeMap<&'static str, String>,
-    /// The size of the healthy part and the faults of a lasting run, in words. Whole members have it only
-    /// after a broken promise.
+    /// A description of the number of healthy nodes and the faults in a run with permanent faults. For full members, it
+    /// is set only if a guarantee was violated.
     pub faults: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Draws cut paths, NAT and members without UDP. One relay is enough in each of these networks.
+//! Generates random cut paths, NAT and members without UDP. In each such network, a path needs at most one relay.
 
 use super::conditions::{Conditions, Event};
 use super::draw::Dice;

@@ -1,4 +1,5 @@
-//! Draws a run in which all members publish while some are cut off. The cut ends within the history, so nothing may be lost.
+//! Generates a scenario in which all members publish during a partition. It heals within `broadcast.history`, so no
+//! message may be lost.
 
 use super::conditions::Conditions;
 use super::draw::{Dice, millis};
@@ -12,7 +13,7 @@ const REMAINDER: u64 = 37;
 /// The second at which the cut begins.
 const CUT_BEGINS: u64 = 15;
 
-/// Draws the run, if it is this seed's turn. One in four has more than 512 senders.
+/// Generates the run if this seed selects it. With a 25 % chance, it has more than 512 senders.
 pub(super) fn draw(seed: u64) -> Option<Conditions> {
     if seed % ONE_SEED_IN != REMAINDER {
         return None;

@@ -1,6 +1,7 @@
-//! Draws the troubles of a long service. Horizons and limits shrink, so that a day passes in a minute.
+//! Generates the faults that a long-running cluster encounters. Retention periods and limits are scaled down, so that a
+//! minute stands for a day.
 //!
-//! Each run has one theme, because the rare branches need several faults in the right order.
+//! Each run has one theme, because rare code paths require several faults in a specific order.
 
 use super::conditions::Conditions;
 use super::draw::{Dice, millis};
@@ -85,7 +86,7 @@ impl Dice {
         end
     }
 
-    /// Tasks wait for longer than any horizon. Their submitter leaves, and the others restart.
+    /// Tasks stay queued for longer than any retention period. Their submitter leaves, and the others restart.
     fn inheritance(&mut self, drawn: &mut Conditions) -> u64 {
         drawn.nodes += 1;
         Self::three_seats(drawn);
@@ -241,7 +242,7 @@ impl Dice {
         end
     }
 
-    /// With members that may lie, a seat is off while all others are replaced.
+    /// In a Byzantine committee, one seat is offline while all others are replaced.
     fn replaced_seats(&mut self, drawn: &mut Conditions) -> u64 {
         drawn.nodes = 7;
         let seats = |on: usize, seats: &[usize]| {

@@ -1,4 +1,4 @@
-//! Removes conditions from a network, as long as a finding stays reproducible.
+//! Shrinks a failing scenario by removing conditions for as long as the failure still reproduces.
 
 use super::conditions::Event;
 use super::{Conditions, Examination, examine};

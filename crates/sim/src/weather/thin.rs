@@ -1,5 +1,5 @@
-//! Draws a cluster in which one member has a thin link, with a load of half to twice its rate. Bounds the bytes that are
-//! sent into that link, and the time until it is idle again.
+//! Generates a cluster in which one member has a low-bandwidth (*thin*) link, loaded at half to twice its rate. Bounds
+//! the bytes offered to that link, and the time until it is idle again.
 
 use super::Bound;
 use super::conditions::Conditions;
@@ -17,15 +17,15 @@ const REMAINDER: u64 = 11;
 /// The second at which the load begins, and the seconds for which its payload would fill the link.
 const LOAD_BEGINS: u64 = 20;
 const LOAD_SECONDS: f64 = 8.0;
-/// The second at which a thin member returns that has missed the load.
+/// The second at which the member on the low-bandwidth link restarts, if it was down during the load.
 const RETURN: u64 = LOAD_BEGINS + 20;
 
-/// The bytes that may be sent into the link, over the payload.
+/// Maximum bytes offered to the link, as a multiple of the payload.
 const COPIES: f64 = 1.6;
-/// The time for which the link may be busy, over the time of the payload.
+/// Maximum busy time of the link, as a multiple of the payload's transmission time.
 const SLOWDOWN: f64 = 2.0;
-/// Messages and single writes up to this length are pushed. Above the link's rate the member also requests those that only
-/// wait, and it may relay them to others. Both bounds are that many times wider then.
+/// Messages and single writes up to this length are pushed. If the load exceeds the link's rate, the member also
+/// requests those that are merely queued, and may relay them. They therefore count `PUSH_FACTOR` times in both bounds.
 const LONGEST_PUSHED: usize = 14_600;
 const PUSH_FACTOR: f64 = 5.0;
 /// Seconds after the payload's time in which the link has to become idle.

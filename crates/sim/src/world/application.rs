@@ -1,4 +1,4 @@
-//! The loop that runs a world, and the calls that it makes into a test.
+//! The event loop of a simulated `World`, and the callbacks that a test implements.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! Drives whole members: their start and stop, their disks, and their events and outputs.
+//! Drives the full members of a `World`: startup, shutdown, disks, events and outputs.
 //!
-//! A member has no disk until the test gives it one. A write ends at the instant at which it begins, unless the disk hangs.
+//! A member has no disk until the test gives it one. Writes complete instantly, unless the disk hangs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! The state of whole members in a world: the layer of each process, and the disks and records that outlast it.
+//! The state of the full members in a `World`: each process's services, and the disks and records that survive
+//! restarts.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Nodes that have an admin, and save their access.
+//! A test cluster whose nodes are managed with an admin key and persist their access control state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

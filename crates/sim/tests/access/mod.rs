@@ -1,4 +1,4 @@
-//! The invariants of `gossip_core::access`. Its own tests have the bounds of the list.
+//! Tests the invariants of `gossip_core::access`. That module's own tests cover the limits of the access list.
 
 mod cluster;
 mod expelled;

@@ -1,8 +1,9 @@
-//! Random commands beside partitions, loss, restarts and wrong dates.
+//! Runs random admin commands concurrently with partitions, packet loss, restarts and wrong wall clocks.
 //!
-//! 1. A member that has taken a list which expels somebody never again uses a key that one can get, under any name.
-//! 2. An expired invite gets no key, and a wrong date shuts no kept member out.
-//! 3. After the faults, and a merge for each rival, all members have one key and see each other.
+//! 1. Once a member accepts an access list that expels a machine, it never again uses a key that this machine can
+//!    obtain, under any name.
+//! 2. An expired invite yields no key, and a wrong clock does not lock out a member that is still authorised.
+//! 3. After the faults end and all conflicting lists are merged, all members share one key and see each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +29,7 @@ struct Run {
     cluster: Cluster,
     invites: BTreeMap<usize, Invite>,
     intruders: Vec<Intruder>,
-    /// The member that has found an invite after its date.
+    /// The member that tries to join with an expired invite.
     finder: usize,
 }
 

@@ -1,4 +1,5 @@
-//! A refusal keeps an expelled member out, but not one that is refused by a rival list or a wrong clock.
+//! A refusal must lock out an expelled member, but not one that was refused because of a conflicting access list or a
+//! wrong clock.
 
 use gossip_core::access::{Change, Invite, Refusal};
 use gossip_sim::lab::{Lab, Nat, NatKind};

@@ -1,4 +1,4 @@
-//! Whole members behind obstacles, and the means to look at their routes.
+//! A test cluster of full members behind NAT, firewalls and cut links, with helpers to inspect their routes.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Random networks under random faults. Afterwards every member reaches every member, and open ones do so directly.
+//! Random networks with random faults. Afterwards all members must reach each other, and publicly reachable ones must
+//! do so without a relay.
 
 use std::time::Duration;
 

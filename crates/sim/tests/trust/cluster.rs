@@ -1,4 +1,4 @@
-//! Whole members that submit, run and rate tasks.
+//! A test cluster of full members that submit, run and rate tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The figures of docs/trust.md.
+//! Measures the figures quoted in `docs/trust.md`.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

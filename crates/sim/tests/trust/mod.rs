@@ -1,4 +1,4 @@
-//! Trust and routing among whole members. The long form has 64 members and ten seeds.
+//! Tests trust scores and task routing among full members. With `GOSSIP_LONG`, they use 64 members and ten seeds.
 
 mod cluster;
 mod figures;

@@ -1,4 +1,4 @@
-//! Tasks go to the workers that meet their needs.
+//! Tasks are routed to workers that meet their requirements.
 
 use gossip_core::kv::Scope;
 use gossip_core::reserved::key::WORK;

@@ -1,4 +1,4 @@
-//! The sources of a score, and its limits.
+//! Tests the inputs and the limits of a worker's trust score.
 
 use std::time::Duration;
 

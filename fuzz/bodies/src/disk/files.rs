@@ -1,4 +1,4 @@
-//! Fuzz target for the files of the data directory, in today's forms and in the released ones.
+//! Fuzz target for the files of the data directory, in the current format and those of earlier releases.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -39,8 +39,8 @@ struct Content {
 /// Changes, replaces or removes files of a data directory, and opens it.
 ///
 /// # Panics
-/// If a reader panics, an error has no text, or a folder that opened gives something else at the next start. Also if a
-/// journal with changed bytes gives a batch that was never written.
+/// If a parser panics, an error has no message, or a directory that opened successfully loads different data at the
+/// next start. Also if a corrupted journal yields a batch that was never written.
 pub fn files(bytes: &[u8]) {
     let mut input = Input(bytes);
     let folder = new_folder();

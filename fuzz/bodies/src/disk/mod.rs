@@ -1,4 +1,4 @@
-//! Fuzz targets for things on a disk: the data directory, and backups. They begin with what a member has really written.
+//! Fuzz targets for the data directory and backups. They mutate data that a real member has written.
 
 mod backup;
 #[cfg(unix)]

@@ -1,4 +1,4 @@
-//! Fuzz target for the content of a member's files, behind their checksums.
+//! Fuzz target for the contents of a member's files. Checksums are recomputed, so that mutations reach the parsers.
 
 use std::time::Duration;
 

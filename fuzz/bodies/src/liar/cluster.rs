@@ -1,4 +1,4 @@
-//! Members on a network without loss or delay, and the promises that the honest ones must keep.
+//! A cluster with one Byzantine member on a network without loss or delay, and the invariants of its honest members.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -219,7 +219,7 @@ impl Cluster {
         assert!(stated, "{at} believes a statement that {of} never made: {change:?}");
         let runs = self.nodes[of].is_some() && self.identity(of).generation == change.generation;
         let gone = matches!(change.change, MemberChange::Down | MemberChange::Left);
-        // A life that is new here may be entered as gone, until it speaks.
+        // A generation that is new to this member may be listed as gone until it is heard from.
         let before = std::mem::replace(&mut self.live[at][of], (!gone).then_some(change.generation));
         assert!(!(runs && gone && before == Some(change.generation)), "{at} holds {of} for gone: {change:?}");
         let row = self.nodes[at].as_ref().and_then(|node| node.members().get(change.id));

@@ -1,4 +1,4 @@
-//! Signatures and sealed packets, made as `docs/wire-format.md` says and without a node.
+//! Builds signatures and encrypted packets without a node, following `docs/wire-format.md`.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! The packets of the liar, made from a fuzzer's choices.
+//! Generates the Byzantine member's packets from the fuzzer's input.
 
 use gossip_core::wire::direct::Message;
 use gossip_core::wire::membership::{Claim, Notice, Profile, Record, Suspicion};
@@ -52,7 +52,7 @@ fn true_envelope(cluster: &mut Cluster, to: usize) -> Envelope {
     Envelope { sender: cluster.identity(LIAR), full: false, to, number, pair }
 }
 
-/// Chooses a life that a member had, or an invented one.
+/// Chooses a real or an invented identity of a member.
 pub(super) fn life(cluster: &Cluster, input: &mut Input<'_>) -> Identity {
     let real = cluster.identity(input.below(LIAR + 1));
     Identity::new(real.id, near(real.generation, input))

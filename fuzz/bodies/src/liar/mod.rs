@@ -1,4 +1,5 @@
-//! Fuzz target for signed statements: a cluster with a keyring and key pairs, in which one member lies.
+//! Fuzz target for signed membership records: a cluster with a keyring, key pairs and one Byzantine member (the
+//! *liar*).
 
 mod cluster;
 mod forge;
@@ -18,8 +19,8 @@ const STEPS: usize = 48;
 /// claims to relay packets that it has made itself.
 ///
 /// # Panics
-/// If an honest member stops, holds a running one down, believes a lie about one, or passes on a wrong signature. Also if
-/// two honest members cannot reach each other after the last lie.
+/// If an honest member stops, considers a running member down, accepts a forged record about one, or forwards an
+/// invalid signature. Also if two honest members cannot reach each other after the last lie.
 pub fn liar(bytes: &[u8]) {
     let mut input = Input(bytes);
     let mut cluster = Cluster::new();

@@ -1,4 +1,4 @@
-//! Calls of an application. The member may refuse them.
+//! Generates application calls from the fuzzer's input. The member may reject them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

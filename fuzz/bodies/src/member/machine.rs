@@ -1,4 +1,4 @@
-//! A whole member with its disk, and an application that answers at once.
+//! A full member with a simulated disk, and an application that responds immediately.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU32;
@@ -12,7 +12,7 @@ use gossip_tasks::{News, TaskId};
 use crate::network::{self, Host, Network, START};
 
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
-/// Tasks and their permits are forgotten so many times sooner.
+/// The divisor applied to the retention periods of tasks and their permits.
 const HASTE: NonZeroU32 = NonZeroU32::new(10_000).expect("it is not zero");
 /// Maximum number of outputs at one moment. More than that means an endless loop.
 const MAX_OUTPUTS: usize = 10_000;

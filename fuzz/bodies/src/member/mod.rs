@@ -1,4 +1,4 @@
-//! Fuzz target for whole members: calls, changed and lost packets, time, failing disks and kills, in any order.
+//! Fuzz target for full members: any sequence of calls, corrupted or lost packets, delays, disk failures and kills.
 
 pub(crate) mod calls;
 pub(crate) mod machine;

@@ -1,5 +1,5 @@
-//! Steps that make the first node ask by KV_INQUIRY, and that answer it. No fuzzer guesses a fingerprint, the number of a
-//! question, or the name of a reserved key.
+//! Steps that trigger and answer the first node's `KV_INQUIRY` requests. They are needed because a fuzzer cannot guess
+//! a fingerprint, a request number or the name of a reserved key.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Writes records of retired writers by the page on the wire format. Their keys are hashes, which no fuzzer guesses.
+//! Encodes records of retired writers, following `docs/wire-format.md`. Their keys are hashes, which a fuzzer cannot
+//! guess.
 
 use gossip_collections::varint;
 use siphasher::sip::SipHasher13;

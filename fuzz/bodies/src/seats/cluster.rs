@@ -27,7 +27,7 @@ pub(super) struct Member {
 pub(super) struct Cluster {
     pub(super) members: Vec<Member>,
     pub(super) now: Instant,
-    /// Whether the liar's own committee has stopped, so that it says only what the input says.
+    /// Whether the liar's real committee instance has stopped, so that it sends only messages from the input.
     pub(super) is_liar_silent: bool,
     /// The length of the commands that the liars have sent within the limits. They may be decided.
     pub(super) decided_bytes: usize,

@@ -1,4 +1,4 @@
-//! Writes the committee's messages by the page on the wire format, with lengths and counters around each limit.
+//! Generates committee messages following `docs/wire-format.md`, with lengths and counters near each limit.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::input::Input;
 /// Writes a message of one kind for a sender.
 type Generator = fn(&mut Cluster, usize, &mut Input<'_>) -> Vec<u8>;
 
-/// The generator of each kind of message, at the place of its number. A piece carries any long message.
+/// The generators, indexed by message kind. A piece can carry any long message.
 const GENERATORS: [Generator; 14] = [
     ask,
     proposal,

@@ -1,4 +1,5 @@
-//! Fuzz target for a committee with a liar. It sends well-formed and rightly signed messages that no honest member sends.
+//! Fuzz target for a committee with a Byzantine member (the *liar*), which sends well-formed, correctly signed messages
+//! that no honest member would send.
 
 mod cluster;
 mod lies;
@@ -23,8 +24,8 @@ const SLACK: usize = 1 << 20;
 /// Takes the input as the lies of the first of four seats, or of a fifth member. Returns the number of honest writes.
 ///
 /// # Panics
-/// If an honest seat panics, differs from another one, keeps what it has not asked for, waits too long for a decision, or
-/// lets decided time stand still.
+/// If an honest seat panics, diverges from another, retains unsolicited data or waits too long for a decision, or if
+/// the committee's clock stops advancing.
 pub fn seats(bytes: &[u8]) -> usize {
     let mut input = Input(bytes);
     let faults = if input.flag() { Faults::Crashes } else { Faults::Lies };
@@ -39,7 +40,8 @@ pub fn seats(bytes: &[u8]) -> usize {
         cluster.ask();
         cluster.run(CALM);
     });
-    // Each seat has a decision in its log, and among those that it hands out. A vector may have twice the room.
+    // Each seat stores a decision twice: in its log, and for serving to others. A vector's capacity may be twice its
+    // length.
     let allowed = SLACK + 16 * cluster.decided_bytes;
     assert!(gained.bytes_current < allowed as i64, "the members keep {} bytes more", gained.bytes_current);
     cluster.writes

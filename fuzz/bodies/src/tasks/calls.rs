@@ -1,4 +1,4 @@
-//! Calls of an honest application. The member may refuse them.
+//! Generates an honest application's task calls from the fuzzer's input. The member may reject them.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Writes the messages of tasks by the page on the wire format, with lengths and counters around each limit.
+//! Generates task messages following `docs/wire-format.md`, with lengths and counters near each limit.
 
 use gossip_committee::Put as _;
 use gossip_core::kv::Scope;
@@ -13,7 +13,7 @@ use crate::network::{DELAY, Network, identity};
 /// Writes the fields of one kind of message.
 type Generator = fn(&mut Lie<'_, '_>);
 
-/// The generator of each kind of message, at the place of its number.
+/// The generators, indexed by message kind.
 const GENERATORS: [Generator; 18] = [
     offer, take, give, copies, reports, id, check, refuse, flag, id, byte, blob, begin, reply, piece, part, id, claims,
 ];

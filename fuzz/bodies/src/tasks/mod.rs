@@ -1,4 +1,5 @@
-//! Fuzz target for tasks: two honest members, and a liar that sends well-formed messages which no honest member sends.
+//! Fuzz target for tasks: two honest members and a Byzantine one (the *liar*), which sends well-formed messages that no
+//! honest member would send.
 
 mod calls;
 mod lies;
@@ -19,7 +20,7 @@ const LIAR: usize = 2;
 const STEPS: usize = 32;
 /// The limits of memory that an input chooses from. Only the second one admits long messages.
 const MAX_BYTES: [usize; 2] = [20_000, 1_200_000];
-/// Tasks are forgotten so many times sooner: a result after 3.6 s.
+/// The divisor applied to the retention periods of tasks. A result expires after 3.6 s.
 const HASTE: NonZeroU32 = NonZeroU32::new(1000).expect("it is not zero");
 /// Time after which an owner has asked whether its tasks still run.
 const LONG_RUN: Duration = Duration::from_secs(35);
@@ -85,7 +86,7 @@ fn do_last_task(network: &mut Network<Member>) {
         unreachable!("both are honest")
     };
     workers.work(&mut worker.node, now, &[skill(LAST)], 1).expect("the store has room");
-    // Each member can end a single task that it names. So the last task gets a number that no input has named.
+    // Any member can end a task by referring to its id, so the last task gets a number that no input has used.
     let mut submit = |name| origins.submit(&mut origin.node, now, Task::new(skill(name), b"input"));
     while submit("u").is_ok_and(|id| id.number + 1 < NAMED) {}
     // Waiting tasks may fill the memory. An honest member can cause that, too.

@@ -1,4 +1,5 @@
-//! Calls of processes with pools of workers. They keep the tickets of their runs when their member restarts.
+//! Generates the calls of worker pool processes. They keep the tickets that identify their running tasks when their
+//! member restarts.
 
 use gossip_core::Instant;
 use gossip_tasks::{PoolState, PoolWorker, Ticket};

@@ -1,4 +1,4 @@
-//! The results of the checks.
+//! The results of the checks in a run with permanent faults.
 
 use std::collections::BTreeMap;
 

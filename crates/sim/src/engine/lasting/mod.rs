@@ -1,21 +1,23 @@
-//! Runs whose faults stay. The healthy part must tell the truth, get its work done, and become quiet.
+//! Runs with permanent (*lasting*) faults.
 //!
-//! This module plays the applications of the nodes, and measures. The bounds are in `weather::lasting`.
+//! The *healthy part* consists of the nodes that have no permanent outage and can store the whole member table. It must
+//! keep an accurate view of membership, complete its work, and then become idle. This module acts as the application on
+//! each node and takes the measurements. The bounds are in `weather::lasting`.
 //!
-//! The times for detection grow with `membership.probe_interval`. Their margin is five turns of the slowest driver, ten
-//! round trips, and 4 % for each percent of loss. If lagging members outnumber the healthy ones, the margin adds six
-//! lags, because all observers of a member may lag. Lagging members and slow drivers are the likely causes of a missed
-//! bound.
+//! Detection deadlines scale with `membership.probe_interval`. Their margin is five polling intervals of the slowest
+//! driver, ten round trips, and 4 % for each percent of packet loss. If lagging members outnumber the healthy ones, the
+//! margin grows by six times the lag, because all observers of a member may be lagging. Lagging members and slow
+//! drivers are the likely causes of an exceeded bound.
 //!
 //! The checks have these exemptions:
 //!
-//! - An outage excuses verdicts by and about its member, until 15 s afterwards.
-//! - A restart excuses its member's calls and messages for as long.
-//! - The time for detection begins when an outage ends, also at a member that the outage left alone.
-//! - An outage that outlasts `broadcast.history` excuses the broadcasts that are too old by then.
-//! - Unread events excuse that member's messages.
-//! - Low limits excuse the keys that do not fit.
-//! - A crash loop excuses `quiet.*`, because each start is a join.
+//! - During a member's outage and for 15 s afterwards, it may declare others down or be declared down.
+//! - After a restart, a member's calls and messages are exempt for the same period.
+//! - Detection time counts from the end of an outage, including at a member that the outage left without peers.
+//! - If an outage outlasts `broadcast.history`, the broadcasts that expire during it may be lost.
+//! - A member that does not read its events may miss messages.
+//! - A member with low limits may miss the keys that do not fit.
+//! - A crash loop disables the `quiet.*` checks, because each start causes a join.
 
 pub(crate) mod findings;
 mod meter;
@@ -72,7 +74,7 @@ impl World<'_> {
         self.read_events(node)
     }
 
-    /// Gives the application of a node one more call to make.
+    /// Queues another call for a node's application to make.
     pub(super) fn call(&mut self, node: usize, work: &Work) -> Result<(), String> {
         let Some(lasting) = &mut self.lasting else { return Ok(()) };
         lasting.calls.add(self.stage.now, node, work);

@@ -1,4 +1,4 @@
-//! The check "quiet": without work, the healthy part sends and wakes about as much as an idle cluster.
+//! The "quiet" check: once the workload ends, the healthy nodes must send and wake up about as much as an idle cluster.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The checks of one run.
+//! The state of the checks in a run with permanent faults.
 
 use super::findings::Findings;
 use super::meter::Meter;

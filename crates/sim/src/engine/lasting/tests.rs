@@ -1,4 +1,5 @@
-//! The faults do what they say, and each check can fail. For the latter, a test changes the run without telling the checks.
+//! Tests that permanent faults take effect and that each check can fail. To trigger a failure, a test alters the run
+//! without informing the checks.
 
 use super::findings::*;
 use super::*;

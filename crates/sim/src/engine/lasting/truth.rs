@@ -1,4 +1,4 @@
-//! The check "true": in the healthy part the dead are down, and no healthy member is.
+//! The "true" check: healthy nodes must declare all dead members down, and no healthy ones.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::report::Value;
 use crate::scenario::Spec;
 use crate::scenario::lasting::Fault;
 
-/// Time after the end of a member's outage in which verdicts from that outage may still spread.
+/// How long after an outage the failure declarations that it caused may still spread.
 const AFTERMATH: Duration = Duration::from_secs(15);
 
 pub(super) struct Truth {
@@ -80,7 +80,7 @@ impl Truth {
         }
     }
 
-    /// Only an outage of one of the two members excuses a verdict.
+    /// Declaring a healthy member down is allowed only if the observer or the subject had an outage.
     fn judge_verdict(&mut self, now: Duration, observer: usize, subject: usize) {
         if self.is_well(now, observer) && self.is_well(now, subject) && self.wronged.insert((observer, subject)) {
             self.false_verdicts.note(|| format!("n{observer} declared the healthy n{subject} down at {now:.2?}"));
@@ -97,7 +97,7 @@ impl Truth {
         own.filter_map(|fault| fault.until).max()
     }
 
-    /// The time since which a member has been without an outage, together with one other if there is one.
+    /// The time since which both the observer and at least one other healthy member, if any, have been free of outages.
     fn able_since(&self, now: Duration, observer: usize) -> Duration {
         let others = self.healthy.iter().filter(|other| **other != observer);
         let company = others.map(|other| self.outage_end(now, *other)).min().flatten();

@@ -1,6 +1,6 @@
-//! The check "working": keys, broadcasts and direct messages get through in the healthy part.
+//! The "working" check: writes, broadcasts and direct messages must be delivered between healthy nodes.
 //!
-//! An application repeats a call that its node refuses, and a direct message that its node reports as failed.
+//! The simulated application retries rejected calls and failed direct messages.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

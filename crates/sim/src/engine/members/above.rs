@@ -1,4 +1,4 @@
-//! The layer that a process runs above its node.
+//! The layer above a simulated node: a full member's services, or just an event queue for a plain node.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,5 @@
-//! A virtual disk. Writes take time, a full disk refuses them, and a kill loses or tears those in flight.
+//! A simulated disk. Writes take time and fail if the disk is full. Killing the process may lose or tear writes in
+//! flight.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +22,7 @@ pub(crate) struct Disk {
     began: BTreeMap<File, Instant>,
     /// Numbers of the last batches in the journals of keys and of tasks.
     last: (u64, u64),
-    /// The writes in flight. That of the node has its snapshot.
+    /// The writes in flight. A write of the node's state includes its snapshot.
     flying: BTreeMap<File, (Write, Option<Vec<u8>>)>,
 }
 
@@ -77,7 +78,7 @@ impl Disk {
         Ok(last)
     }
 
-    /// Ends the writes in flight: each is lost or whole, and an append may also be torn.
+    /// Simulates power loss: each write in flight is lost or completed, and an append may also be torn.
     pub(super) fn lose_power(&mut self, now: Instant, random: &mut Random) {
         for (mut write, snapshot) in std::mem::take(&mut self.flying).into_values() {
             if now < self.full_until || random.chance(0.4) {

@@ -1,4 +1,4 @@
-//! Disks that are full, slow or hung, and old copies of disks.
+//! Disk faults: full, slow or hung disks, and restores from stale backups.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::{Harm, Reached};
 use crate::engine::World;
 use crate::scenario::spec::Who;
 
-/// Time of a write from which on it counts as slow, and as hung.
+/// Write latencies at which a disk counts as slow and as hung, respectively.
 const SLOW: Duration = Duration::from_millis(200);
 const HUNG: Duration = Duration::from_secs(20);
 

@@ -1,4 +1,4 @@
-//! Takes a member through its phases, in the order of the real driver.
+//! Takes a member from joining through readiness to graceful shutdown, in the same order as the real driver.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub(in crate::engine) enum Phase {
     Stopped,
 }
 
-/// The kind of a member, and how far its life has come.
+/// A member's kind and lifecycle state.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::engine) struct Presence {
     pub(in crate::engine) phase: Phase,
@@ -44,7 +44,7 @@ impl Presence {
     }
 }
 
-/// The parts of which a stopping member has told its caller that they were not handed over.
+/// The kinds of state that a stopping member reported as not handed over.
 #[derive(Clone, Copy, Debug, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "the parts are independent")]
 pub(in crate::engine) struct Reported {
@@ -161,7 +161,8 @@ impl World<'_> {
         if self.members.facts.presence[node].is_gone {
             let mut cx = self.cx();
             let mut hearers = if cx.is_quiet(cx.stage.now, false) { cx.live() } else { Vec::new() };
-            // A member that has started during the stop has missed the goodbye, and may not know this one at all.
+            // A member that started during the shutdown missed the leave announcement, and may not know this member at
+            // all.
             hearers.retain(|other| cx.status(*other, node).is_some());
             let lives = hearers.into_iter().map(|other| (other, cx.life(other))).collect();
             cx.facts.goodbyes.insert(cx.facts.ids[node], lives);

@@ -1,4 +1,4 @@
-//! Whole members: the driver of [`gossip_member::Services`], with their disks, their clocks and the workloads above them.
+//! Simulates full (*whole*) members: drives [`gossip_member::Services`] with simulated disks, clocks and workloads.
 
 mod above;
 mod disk;
@@ -41,13 +41,13 @@ use crate::scenario::spec::{Kind, State, Work};
 /// Time after which a suspended process is asked again to handle an alarm.
 const POSTPONED: Duration = Duration::from_millis(50);
 
-/// Something that a member is told later, if it has not been killed by then.
+/// A scheduled notification for a member. It is dropped if the member is killed first.
 #[derive(Debug)]
 pub(super) enum Alarm {
     Written(File),
     Resolved(String),
     Workload(Kind, u64),
-    /// The command for a committee of this size runs.
+    /// Runs the command that bootstraps a committee of this size.
     Found(usize),
     /// A script makes its calls.
     Script {
@@ -67,7 +67,7 @@ pub(super) struct Members {
     pub(super) recovery: Recovery,
 }
 
-/// The things of a member that outlast its process.
+/// The state of a member that survives restarts.
 #[derive(Default)]
 struct Machine {
     key: Option<KeyPair>,
@@ -76,7 +76,7 @@ struct Machine {
     backups: BTreeMap<usize, Disk>,
     generation: u64,
     address: u64,
-    /// The number from which its host and zone follow.
+    /// The index that determines its host and zone.
     place: usize,
     /// The alarm that follows when the member is ready.
     when_ready: Option<Alarm>,
@@ -112,13 +112,13 @@ impl Members {
         self.facts.presence.get(node).is_some_and(|it| it.is_script)
     }
 
-    /// Notes that the date of a member has jumped by this many microseconds.
+    /// Records that a member's wall clock has jumped by this many microseconds.
     pub(super) fn note_date(&mut self, node: usize, micros: i64) {
         self.facts.wrong_dates.insert(node);
         self.facts.count_if(u128::from(micros.unsigned_abs()) >= recovery::DAY.as_micros(), Reached::WrongDate);
     }
 
-    /// Plans the next kill of a crash loop, which waits for no write.
+    /// Schedules the next kill of a crash loop. It never happens early at a disk write.
     pub(super) fn doom_on_time(&mut self, event: usize, node: usize) {
         if let Some(machine) = self.machines.get_mut(node) {
             machine.doom = Some((event, false));
@@ -192,7 +192,8 @@ impl World<'_> {
         self.serve(node)
     }
 
-    /// Plans the kill of a member by a restart event. Every second kill waits for a write, where most can go wrong.
+    /// Marks a member to be killed by a restart event. With a 50 % chance, the kill may happen early at a disk write,
+    /// where most can go wrong.
     pub(super) fn doom(&mut self, event: usize, node: usize) {
         if let Some(machine) = self.members.machines.get_mut(node) {
             machine.doom = Some((event, self.members.facts.random.chance(0.5)));
@@ -210,7 +211,7 @@ impl World<'_> {
         true
     }
 
-    /// Suspends a process. The clock of every second member stands still meanwhile, as in a machine that sleeps.
+    /// Suspends a process. With a 50 % chance, a full member's monotonic clock also stops, as on a sleeping machine.
     pub(super) fn suspend(&mut self, node: usize) {
         self.hosts[node].halt(&mut self.stage);
         if self.spec.member.is_some() && self.members.facts.random.chance(0.5) {
@@ -272,7 +273,7 @@ impl World<'_> {
         self.serve(node)
     }
 
-    /// Tells a member the outcome of a write. One that is doomed may be killed right before that, or right after it.
+    /// Reports the outcome of a write to a member. If it is marked for a kill, that may happen just before or after.
     fn finish_write(&mut self, node: usize, file: File) -> Check {
         let (machine, random) = (&mut self.members.machines[node], &mut self.members.facts.random);
         let kill = machine.doom.filter(|(_, at_write)| *at_write && random.chance(0.3));
@@ -327,7 +328,7 @@ impl World<'_> {
             Output::Event(Event::Left) if self.members.facts.presence[node].phase == Phase::Stopping => {
                 self.end_stop(node)?;
             }
-            // The layers send broadcasts, too, so a gap needs no message of a workload.
+            // The layers also send broadcasts, so a gap can occur without any workload messages.
             Output::Event(Event::Gap { origin, .. }) if self.cx().is_steady(Instant::ZERO) => {
                 return Err(format!("messages: n{node} has a gap in those of {} without a fault", origin.id));
             }

@@ -1,4 +1,5 @@
-//! Five members live for a month with the real horizons, light work and daily restarts. Their memory and disks do not grow.
+//! Tests that memory and disk usage stay flat when five members run for a month with the default retention periods, a
+//! light workload and daily restarts.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -20,7 +21,7 @@ const WORK: [(&str, u32, &str); 7] = [
     ("proposal", 60, "lasts = \"5s\""),
 ];
 
-/// At noon all members are killed at once, and on every other day they restart in a rollout.
+/// All members restart at noon, alternating daily between a simultaneous kill and a rollout.
 fn scenario() -> Scenario {
     let mut text = format!(
         r#"

@@ -1,4 +1,4 @@
-//! The operator of a cluster: late starts, orderly stops, scripts and rollouts.
+//! Simulates a cluster operator: late starts, graceful shutdowns, short-lived members (scripts) and rollouts.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -120,8 +120,8 @@ impl World<'_> {
         presence.phase == Phase::Ready && host.is_live() && !host.is_halted() && !must_wait
     }
 
-    /// Whether the stop of a member has to wait. A rollout and a stop that overlap must not take all ready members
-    /// together, because a committee without disks ends with them.
+    /// Whether a member's shutdown must be postponed. An overlapping rollout and shutdown must not stop all ready
+    /// members together, because a committee without disks would be lost.
     pub(super) fn must_stay(&self, node: usize) -> bool {
         let facts = &self.members.facts;
         let overlaps = facts.is_rolling && facts.has_plain_stops;

@@ -1,4 +1,4 @@
-//! Finds the members that a fault touches, and notes it for the checkers.
+//! Records which members each fault affects, for use by the checkers.
 
 use std::time::Duration;
 

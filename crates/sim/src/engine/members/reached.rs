@@ -1,6 +1,6 @@
-//! The situations that runs count. One that no run reaches is untested, however many seeds pass.
+//! Coverage counters for rare situations. A situation that no run reaches is untested, however many seeds pass.
 
-/// The beginning of the names of their metrics.
+/// The prefix of the coverage metrics.
 pub(crate) const REACHED: &str = "reached.";
 
 macro_rules! situations {

@@ -1,9 +1,9 @@
-//! Regular checks: health has to agree with the facts, and everything has to work again after the last event.
+//! Periodically checks that health reports are accurate, and that the cluster recovers after the last event.
 //!
-//! First all work that has begun must end by itself, since new traffic could hide a stall. Then each member makes one
-//! more call of each workload, and these must end, too. The run is over at that moment.
+//! First, all work in progress must complete without new traffic, which could hide a stall. Then each member makes one
+//! final call for each workload. The run ends when these calls complete.
 //!
-//! If faults stay, only the healthy part has to recover, and only its membership and its tasks.
+//! With permanent faults, only the healthy members have to recover, and only their membership and tasks are checked.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,11 +23,11 @@ const EVERY: Duration = Duration::from_millis(500);
 /// Their interval in a run of more than a day.
 const SELDOM: Duration = Duration::from_secs(10);
 pub(super) const DAY: Duration = Duration::from_secs(24 * 3600);
-/// Time for which a member may report no problem while a call of it waits, or while it cannot reach another member.
+/// How long a member may report no problem while a call is pending, its disk hangs or another member is unreachable.
 const SILENCE: Duration = Duration::from_secs(25);
 /// Time in which the members notice the last fault. The last calls come no earlier.
 const NOTICE: Duration = Duration::from_secs(8);
-/// Time after the last event after which a part that does not work has broken its promise.
+/// Recovery timeout: every subsystem must work again within this time after the last event.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The metrics of the parts: the cluster, the workloads in the order of their kinds, health, and readiness.
@@ -57,7 +57,7 @@ pub(in crate::engine) struct Recovery {
     parts: BTreeMap<&'static str, Result<Instant, String>>,
     /// By part: the last reason why it did not work.
     pub(in crate::engine) waits: BTreeMap<&'static str, String>,
-    /// The beginning of the last calls, and those that no member has taken yet.
+    /// When the final calls began, and those that have not been accepted yet.
     probe: Option<(Instant, Vec<(usize, Work)>)>,
     pub(in crate::engine) is_over: bool,
 }
@@ -273,8 +273,8 @@ fn split(cx: &mut Cx<'_>) -> Option<String> {
     })
 }
 
-/// Whether all members that this one holds down have left, and nobody that heard their goodbyes still runs. Disks keep no
-/// members that have left.
+/// Whether all members that this one considers down have actually left, and no process that saw them leave is still
+/// running. Members that have left are not persisted.
 fn has_missed_goodbyes(cx: &mut Cx<'_>, node: usize) -> bool {
     let is_remembered = |hearers: &[(usize, usize)]| hearers.iter().any(|(other, life)| cx.runs(*other, *life));
     let forgotten = cx.facts.goodbyes.iter().filter(|(_, hearers)| !is_remembered(hearers));
@@ -284,7 +284,7 @@ fn has_missed_goodbyes(cx: &mut Cx<'_>, node: usize) -> bool {
     !left.is_empty() && holds == Some(true)
 }
 
-/// Finds a member that reports a problem although all works, or none although something cannot work again.
+/// Finds a member that reports a problem although everything works, or reports none despite a permanent failure.
 fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
     let live = cx.live();
     if live.iter().any(|node| cx.reports_history(*node)) && cx.may_report_history() {

@@ -1,4 +1,4 @@
-//! The surroundings of a starting member: its configuration, its name server, and its founding command.
+//! The environment of a starting member: its configuration, DNS, and the command that bootstraps the committee.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -64,7 +64,7 @@ impl World<'_> {
     /// Counts the circumstances of a start, and begins the founding command.
     pub(super) fn handle_start(&mut self, node: usize, setup: &Setup) {
         let founds = setup.committee.is_some() && !self.members.is_script(node);
-        // New hosts that meet only each other cannot know of a committee. Their command would found a second one.
+        // New hosts that see only each other cannot know about an existing committee, and would bootstrap a second one.
         let is_cut_off =
             node >= self.spec.nodes && self.members.facts.committee.is_some() && !self.is_committee_known();
         if founds

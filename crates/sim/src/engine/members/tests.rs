@@ -1,4 +1,4 @@
-//! The checks of starts and stops can fail. Each test plays a driver that skips a step.
+//! Tests that the startup and shutdown checks can fail. Each test acts as a driver that skips a step.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The faults of a run, by member and time. A checker looks here for the cause of a loss.
+//! A log of faults by member and time, which checkers use to decide whether a fault explains a loss.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,7 +11,7 @@ pub(in crate::engine) const AFTERMATH: Duration = Duration::from_secs(15);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::engine) enum Harm {
     Killed,
-    /// The member is deaf, mute, or on a side of a partition without a majority.
+    /// The member cannot receive, cannot send, or is in a partition without a majority.
     CutOff,
     BadLink,
     Stalled,

@@ -1,4 +1,4 @@
-//! Begins and ends the obstacles of a scenario.
+//! Applies and removes a scenario's connectivity obstacles, such as cut paths and NAT.
 
 use crate::engine::World;
 use crate::engine::stage::Step;

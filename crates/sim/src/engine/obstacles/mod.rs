@@ -1,6 +1,6 @@
-//! Obstacles between nodes that run well: cut paths, NAT, and filters that let only one transport pass.
+//! Connectivity obstacles between healthy nodes: cut paths, NAT, and firewalls that allow only one transport.
 //!
-//! The address of a node is its number. A NAT shows the node under other addresses, which have a port in their upper half.
+//! A node's address is its number. A NAT translates it to external addresses, which carry a port in their upper bits.
 
 mod events;
 mod router;

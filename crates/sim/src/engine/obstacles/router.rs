@@ -1,5 +1,5 @@
-//! The NAT in front of one node. Most admit a datagram only from an address that the node has lately written to, and
-//! only outgoing datagrams keep a mapping (address- and port-dependent filtering, RFC 4787).
+//! The NAT in front of one node. Most kinds admit datagrams only from addresses that the node has recently sent to, and
+//! only outgoing datagrams refresh a mapping (address- and port-dependent filtering, RFC 4787).
 
 use std::collections::HashMap;
 

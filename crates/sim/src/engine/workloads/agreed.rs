@@ -1,7 +1,8 @@
-//! Agreed keys: reads, writes and compare-and-set. They are linearizable.
+//! Checks that reads, writes and compare-and-set on agreed keys (those stored by the committee) are linearizable.
 //!
-//! Versions name the order of the writes, so the check needs no search. A version has one value, no answer is older than
-//! one that was given before its call, and no version lies between a compare-and-set and the version that it expected.
+//! Versions give the order of the writes, so the check needs no search. It verifies that each version has one value,
+//! that no response is older than one returned before the call began, and that there is no version between a
+//! compare-and-set and the version that it expected.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,7 +40,7 @@ struct Call {
     at: Instant,
     /// Whether a ready member made it during a rollout.
     is_in_rollout: bool,
-    /// The highest version that any member was told before the call.
+    /// The highest version returned to any member before the call began.
     floor: u64,
     /// The number of the value, if the call writes.
     value: Option<u64>,

@@ -1,5 +1,8 @@
-//! Foundings and changes of the committee. There is one committee, it makes one decision for each height, and no honest
-//! seat is named a liar. The committee outlasts orderly stops, unless a member has reported its seat.
+//! Workload that bootstraps and reconfigures the committee.
+//!
+//! Checks that there is only one committee, that it makes one decision per height (log position), and that no honest
+//! seat is accused of being Byzantine. The committee must survive graceful shutdowns, unless a member reports that it
+//! could not hand over its seat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,9 +18,9 @@ use super::{AFTERMATH, Check, Cx, Reached, Workload};
 use crate::scenario::lifecycle;
 use crate::scenario::spec::{Action, Clock, Jump, Kind, Work};
 
-/// The longest time of a sync with which locks have to be kept.
+/// The highest disk sync latency at which holders must still keep their locks.
 const BEARABLE_SYNC: Duration = Duration::from_millis(500);
-/// The time up to which a list of seats is a founding, and no change.
+/// Until this time, a list of seats bootstraps the committee. Later lists reconfigure it.
 const FOUNDED: Duration = Duration::from_secs(3);
 /// Number of heights whose decisions are remembered.
 const REMEMBERED: usize = 256;
@@ -38,7 +41,8 @@ impl Workload for Seats {
     fn act(&mut self, cx: &mut Cx<'_>, node: usize, work: &Work) -> bool {
         let seats = work.seats.iter().map(|seat| cx.facts.ids[*seat]).collect::<Vec<_>>();
         let faults = if work.byzantine { Faults::Lies } else { Faults::Crashes };
-        // A later call is meant as a change. At a member that knows no committee it would found a second one.
+        // A later call is meant as a reconfiguration. On a member that knows no committee, it would bootstrap a second
+        // one.
         if *self.began.get_or_insert(cx.stage.now) < cx.stage.now
             && cx.committee(node, Committee::id).flatten().is_none()
         {
@@ -70,7 +74,7 @@ impl Workload for Seats {
         if cx.facts.has_old_log {
             return Ok(());
         }
-        // The machine may be ahead of the news, and of the log.
+        // The state machine may be ahead of both the reported events and the log.
         let state = cx.committee(node, |it| it.machine().filter(|_| reached == *moment).cloned()).flatten();
         let (first, then, made, after) =
             self.decided.entry(moment.height).or_insert_with(|| (node, *moment, changes.clone(), None));
@@ -182,12 +186,12 @@ impl Cx<'_> {
         live.filter_map(|node| Some(format!("; n{node}: {}", self.committee(node, view)?))).collect()
     }
 
-    /// Whether a member reports that it, or another one, has a history that does not fit.
+    /// Whether a member reports that its own or another member's committee history is inconsistent.
     pub(in crate::engine) fn reports_history(&mut self, node: usize) -> bool {
         self.history_problem(node).is_some()
     }
 
-    /// Whether a member reports that it cannot take part, for its own history.
+    /// Whether a member reports that its own committee history prevents it from participating.
     pub(in crate::engine) fn is_left_out(&mut self, node: usize) -> bool {
         self.history_problem(node).is_some_and(|problem| problem.is_failure)
     }
@@ -197,7 +201,7 @@ impl Cx<'_> {
         problems.into_iter().find(|problem| problem.kind == gossip_member::Kind::CommitteeHistory)
     }
 
-    /// Whether the manual names a reason for such a report: an old log, or a change of seats that may lie.
+    /// Whether such a report has a documented cause: a stale log, or the reconfiguration of a Byzantine committee.
     pub(in crate::engine) fn may_report_history(&self) -> bool {
         self.facts.has_old_log || self.spec.works().filter(|work| work.byzantine).count() > 1
     }
@@ -223,7 +227,8 @@ impl Cx<'_> {
         self.can_decide() && !self.is_left_out(node)
     }
 
-    /// The longest time of a sync, if the committee has nothing to bear but slow disks, narrow links and wrong dates.
+    /// The highest disk sync latency. `None` if there are disruptions other than moderately slow disks, low-bandwidth
+    /// links and wall-clock jumps.
     pub(super) fn pace(&self) -> Option<Duration> {
         let mut slowest = self.spec.member.as_ref()?.disk;
         for event in &self.spec.events {
@@ -289,7 +294,7 @@ impl Cx<'_> {
         }
     }
 
-    /// Whether the committee had to decide without a pause since this time, while members came and went.
+    /// Whether the committee was required to stay available since this time, while members joined and left.
     pub(super) fn must_decide(&self, since: Instant) -> bool {
         self.facts.operated.is_some()
             && self.is_faultless(since)

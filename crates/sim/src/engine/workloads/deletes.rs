@@ -1,4 +1,4 @@
-//! Deletes of agreed keys. Each call writes a new key and deletes it. No later read finds a deleted key.
+//! Workload that writes and deletes a new agreed (linearizable) key in each call. No later read may find the key.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +56,7 @@ impl Workload for Deletes {
         let Some(((step, key), answer)) = self.calls.remove(&(node, cx.life(node), *ticket)).zip(answer) else {
             return Ok(());
         };
-        // Old logs and restores take decisions back.
+        // Stale logs and restores can roll decisions back.
         if cx.facts.has_old_log || !cx.facts.replaced.is_empty() {
             return Ok(());
         }

@@ -1,4 +1,5 @@
-//! Direct messages. One arrives at most once and unchanged, and its sender is told an outcome. It fails only in a fault.
+//! Direct message workload. Checks that each message arrives unchanged and at most once, that its sender receives an
+//! outcome, and that delivery fails only during a fault.
 
 use std::collections::BTreeMap;
 

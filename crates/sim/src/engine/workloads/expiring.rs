@@ -1,5 +1,5 @@
-//! Keys that expire. None outlasts its time, whether its member ran, slept or was off. None ends early at its writer,
-//! whatever the dates of other members are.
+//! Workload for keys with a TTL. No key may outlive its TTL, whether its member was running, suspended or stopped. No
+//! key may expire early at its writer, regardless of other members' wall clocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use gossip_member::Output;
 use super::{Check, Cx, Reached, Workload};
 use crate::scenario::spec::Work;
 
-/// Time by which a key may be late, for its way to a member.
+/// Allowance for replication delay: a key may expire this much later on another member.
 const DELAY: Duration = Duration::from_secs(4);
 /// The share by which two clocks may differ in speed.
 const DRIFT: f64 = 0.02;

@@ -1,7 +1,10 @@
-//! Writes and deletes of own and shared keys. An answered write is there after any restart, an answered delete stays, and
-//! all members end with the same values. Each key has one writer: scenarios of plain nodes check races.
+//! Workload that writes and deletes member-owned and shared keys.
 //!
-//! A ready member has the writes that all had at its start. A write outlasts an orderly stop, unless that reports it.
+//! Checks that acknowledged writes and deletes survive any restart, and that all members converge. Each key has a
+//! single writer; scenarios with plain nodes cover concurrent writers.
+//!
+//! Once a member is ready, it must have every write that all members had when it started. A write must survive a
+//! graceful shutdown, unless the shutdown reports an incomplete handoff.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +26,7 @@ pub(super) struct Keys {
     told: BTreeMap<(usize, usize), u64>,
     /// By joining member: the keys that it must have when it is ready.
     joins: BTreeMap<usize, Join>,
-    /// The last values of writers that have stopped in good order.
+    /// The last values of writers that shut down gracefully.
     handed_over: BTreeMap<Key, Option<u64>>,
     /// By member and the number of disks that it has lost: the number of the first value that this disk can have.
     first_values: BTreeMap<(usize, usize), u64>,
@@ -71,7 +74,7 @@ struct Write {
     version: Option<Version>,
     life: usize,
     ticket: u64,
-    /// Whether the writer's disk has it. A write that it may lack can come back from others at any time.
+    /// Whether the write is on the writer's disk. If it may not be, other members can bring it back at any time.
     is_saved: bool,
     /// The number of disks that the writer had lost before.
     disk: usize,
@@ -113,7 +116,7 @@ impl Keys {
                 // A write of an earlier life may be concurrent with the last one.
                 let rivals = writes.iter().filter(|it| it.life != last.life && it.value.is_some());
                 let mut allowed: Vec<_> = rivals.chain([last]).map(|it| it.value).collect();
-                // A member writes its own keys again from its disk. That replaces a write whose caller had no answer.
+                // A restarted member rewrites its own keys from disk, which overwrites any unacknowledged write.
                 let (writer, is_own, _) = *key;
                 if writer == node && is_own && !last.is_saved && cx.facts.presence[node].has_disk {
                     allowed.push(read(cx, node, *key));
@@ -254,7 +257,7 @@ impl Workload for Keys {
             }
         }
         let presence = cx.facts.presence[node];
-        // A member that has restarted meanwhile is no heir until the two have met.
+        // A member that has restarted meanwhile is not a handoff target until the two have met.
         let mut staying = cx.ready();
         staying.retain(|other| cx.status(node, *other).is_some_and(Status::is_live));
         if presence.forgets() && (presence.reported.keys || staying.is_empty()) {

@@ -1,7 +1,10 @@
-//! Locks and roles. Each has one holder in real time, tokens rise, no lease ends before its time, and waiters are served.
+//! Workload for locks and roles (leader election).
 //!
-//! A holder works until it releases the lock or its lease ends. It goes on to the end of its lease if its member is killed
-//! or suspended, like the slowest command that `gossip lock` allows. A holder keeps its lock while other members come and go.
+//! Checks that each has at most one holder in real time, that fencing tokens increase, that no lease expires early, and
+//! that waiters are served. A holder must keep its lock while other members join and leave.
+//!
+//! A holder works until it releases the lock or its lease expires. If its member is killed or suspended, it works until
+//! the end of the lease, like the slowest command that `gossip lock` allows.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -103,7 +106,7 @@ impl Workload for Locks {
 }
 
 impl Locks {
-    /// Fails if a claim has passed one that waited before it.
+    /// Fails if a claim has overtaken an earlier one in the queue.
     fn check_order(&mut self, cx: &mut Cx<'_>, node: usize, height: u64) -> Check {
         if height <= self.queues.0 || cx.facts.has_old_log {
             return Ok(());
@@ -139,7 +142,7 @@ impl Locks {
         Ok(())
     }
 
-    /// Notes the lease of a claim that its member holds for granted.
+    /// Records the lease of a claim that its member considers granted.
     fn follow(&mut self, cx: &mut Cx<'_>, key @ (node, _, number): (usize, usize, u64)) -> Check {
         let state = cx.with(node, |services, _, now| {
             let client = services.committee();

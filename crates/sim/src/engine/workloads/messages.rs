@@ -1,5 +1,7 @@
-//! Broadcast messages. One that was accepted reaches every member once, or that member is told of a gap. A gap needs a fault.
-//! An orderly stop of its sender does not end that promise, unless the sender reports it.
+//! Broadcast workload. Checks that each member receives every accepted message once or is notified of a gap, and that
+//! only faults cause gaps.
+//!
+//! This also holds if the sender shuts down gracefully, unless it reports an incomplete handoff.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,7 +37,7 @@ struct Sent {
     sender: (usize, usize),
     due: BTreeSet<(usize, usize)>,
     delivered: BTreeSet<(usize, usize)>,
-    /// The members that the sender did not know yet. It may make room before these ask for the payload.
+    /// The members that the sender did not know yet. It may evict the payload before they request it.
     strangers: Vec<usize>,
 }
 

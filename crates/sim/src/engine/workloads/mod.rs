@@ -1,4 +1,5 @@
-//! The applications of whole members. Each file has one workload, and the checks of the promises that it relies on.
+//! Simulated applications for full members. Each submodule has one workload and checks the guarantees that it relies
+//! on.
 
 mod agreed;
 mod committee;
@@ -32,7 +33,7 @@ use crate::scenario::spec::{Action, Kind, Work};
 /// Share of lost packets from which on the network counts as faulty.
 const LOSSY: f64 = 0.1;
 
-/// The error describes a broken promise. It begins with the name of the part, and a colon.
+/// The error describes a violated guarantee, prefixed with the subsystem's name and a colon.
 pub(super) type Check = Result<(), String>;
 
 /// An application on every member. It may call only the member that it is given, and may look at all.
@@ -43,7 +44,7 @@ pub(super) trait Workload {
     /// Handles an output of a member.
     fn hear(&mut self, cx: &mut Cx<'_>, node: usize, output: &Output<u64>) -> Check;
 
-    /// Describes something that has not ended as promised yet.
+    /// Describes an operation that is guaranteed to complete but has not yet done so.
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String>;
 
     /// Checks what no output shows. It is called twice a second.
@@ -130,10 +131,10 @@ pub(super) struct Facts {
     pub(super) is_rolling: bool,
     /// Whether members were stopped outside of a rollout, with no regard for the committee.
     pub(super) has_plain_stops: bool,
-    /// Whether a log was lost in a fault, or a seat has ended with its member as the manual allows.
+    /// Whether a log was lost in a fault, or a seat was lost with its member in a way that the documentation allows.
     pub(super) may_lose_committee: bool,
-    /// The members that have left for good, each with the members and lives that must have heard its goodbye. There are
-    /// none during a fault of the network.
+    /// The members that have left permanently, each with the processes (member and start count) that must have seen it
+    /// leave. No process is required to during a network fault.
     pub(super) goodbyes: BTreeMap<NodeId, Vec<(usize, usize)>>,
     /// The last time at which the committee lacked its majority for a reason that the manual names.
     without_majority: Option<Instant>,
@@ -143,7 +144,7 @@ pub(super) struct Facts {
     pub(super) longest_call: String,
     pub(super) reached: BTreeMap<Reached, u64>,
     pub(super) troubles: Troubles,
-    /// The members with a fault that stays.
+    /// The members with a permanent fault.
     outside: Vec<usize>,
     /// New lines for the trace of the run.
     pub(super) trace: Vec<String>,
@@ -229,7 +230,7 @@ impl Cx<'_> {
         self.stage.schedule(delay, Step::Alarm(number));
     }
 
-    /// The number of a member's present or last life.
+    /// The number of times that a member has started, which identifies its current or last process (its *life*).
     pub(super) fn life(&self, node: usize) -> usize {
         self.hosts[node].starts
     }
@@ -262,7 +263,7 @@ impl Cx<'_> {
         self.live().into_iter().filter(|node| self.facts.presence[*node].phase == Phase::Ready).collect()
     }
 
-    /// The number of members that have crashed for good.
+    /// The number of members that have crashed permanently.
     pub(super) fn crashed(&self) -> usize {
         self.facts.presence.iter().filter(|it| it.is_gone && matches!(it.phase, Phase::Joining | Phase::Ready)).count()
     }

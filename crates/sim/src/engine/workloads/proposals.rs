@@ -1,4 +1,5 @@
-//! Proposals with one voter. It agrees to one in four, and rejects one in four. The others expire, none before its time.
+//! Workload for proposals with a single voter, which approves a quarter of them and rejects another quarter. The rest
+//! must expire, but not before their deadlines.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,6 +1,8 @@
-//! Snapshots. A member saves one, and restores it later. All members then follow the new committee, and former seats too.
+//! Workload that saves a committee snapshot and restores it later. All members, including former seats, must then
+//! follow the new committee.
 //!
-//! The other workloads go on meanwhile. So locks keep one holder, tokens rise, and a task with `once` starts once.
+//! The other workloads keep running, so they check that locks stay exclusive, fencing tokens increase, and a task with
+//! `once` starts only once across the restore.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Traffic of broadcast besides payload, during broadcasts and while idle, and how evenly nodes share all traffic.
+//! Measures broadcast overhead, both under load and while idle, and how evenly traffic is spread across nodes.
 
 use gossip_core::Instant;
 

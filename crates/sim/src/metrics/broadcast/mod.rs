@@ -1,7 +1,7 @@
 //! `broadcast.*`: reach, speed and cost of messages.
 //!
-//! A message is due to every node that wanted its topic when it was sent and is live from then to the end, except its
-//! sender. Averages over live nodes include the sender.
+//! A message is expected at (*due to*) every node, except its sender, that was subscribed to its topic when it was sent
+//! and stays live until the end of the run. Averages over live nodes include the sender.
 
 mod calm;
 mod cost;

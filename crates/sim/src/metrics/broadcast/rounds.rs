@@ -1,4 +1,4 @@
-//! The fate of each message: its arrivals, and the bytes that it took.
+//! Tracks the deliveries and the bytes sent for each broadcast message.
 
 use gossip_core::Instant;
 

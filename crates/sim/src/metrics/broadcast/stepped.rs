@@ -1,4 +1,4 @@
-//! Metrics of messages if time advances in rounds.
+//! Broadcast metrics for runs in which time advances in synchronous rounds.
 
 use std::time::Duration;
 

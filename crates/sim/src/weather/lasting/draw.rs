@@ -1,4 +1,4 @@
-//! Draws a cluster with a healthy part, the faults that stay around it, and its work.
+//! Generates a random scenario with permanent faults, a subset of nodes that stays healthy, and a workload.
 
 use crate::random::{Random, Stream};
 use crate::weather::conditions::{Conditions, Event};
@@ -17,7 +17,7 @@ const SLOW_FLOOD_ENDS: u64 = RUN_ENDS + 3 * 150;
 /// A duration beyond the end of every run.
 pub(super) const FOR_GOOD: &str = "\"24h\"";
 
-/// The trouble that a run has besides the outages outside its healthy part.
+/// The additional fault of a run, on top of the permanent outages.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Theme {
     Outages,
@@ -40,7 +40,7 @@ const THEMES: [(Theme, usize, f64, f64); 7] = [
     (Theme::Flood, 4, 3.0, 5.0),
 ];
 
-/// Draws a scenario of plain nodes whose faults stay. Only its healthy part is judged.
+/// Generates a scenario of plain nodes with permanent faults. Only the healthy nodes are checked.
 pub fn draw_lasting(seed: u64) -> Conditions {
     if let Some(drawn) = thin::draw(seed, Mode::LastingNodes) {
         return drawn;
@@ -174,7 +174,8 @@ impl Run {
         }
     }
 
-    /// Up to half of the healthy part has an outage that ends. The longer ones outlast a sole survivor's verdicts.
+    /// Gives up to half of the healthy nodes a temporary outage. The longer outages last until even a sole survivor has
+    /// declared them down.
     fn passing_outage(&mut self) {
         let count = if self.dice.chance(0.5) { 1 } else { 1 + self.dice.0.below(self.healthy.len() / 2) };
         let nodes = self.healthy[..count].to_vec();
@@ -273,7 +274,7 @@ impl Run {
     }
 }
 
-/// A pause without a break.
+/// A single continuous pause.
 fn standstill(nodes: &str, lasts: &str) -> String {
     format!("pause = {{ nodes = {nodes}, stop = {FOR_GOOD}, run = \"1us\", lasts = {lasts} }}")
 }

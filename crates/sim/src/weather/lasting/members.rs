@@ -1,4 +1,4 @@
-//! Draws whole members with a backlog of tasks, the troubles of their service, and faults that stay.
+//! Generates a random scenario of full members with a task backlog, operational disruptions and permanent faults.
 
 use super::draw::{FOR_GOOD, Run, names};
 use crate::engine::PATIENCE;
@@ -37,8 +37,8 @@ const THEMES: [(Theme, usize); 8] = [
     (Theme::LongDelay, 2),
 ];
 
-/// Draws a scenario of three to six whole members with tasks, whose faults may stay. Tasks have to keep their promises
-/// at all members, and have to end in the healthy part.
+/// Generates a scenario of three to six full members with tasks and possibly permanent faults. Task guarantees must
+/// hold on all members, and tasks must complete on the healthy ones.
 pub fn draw_lasting_members(seed: u64) -> Conditions {
     if let Some(drawn) = thin::draw(seed, Mode::LastingMembers) {
         return drawn;

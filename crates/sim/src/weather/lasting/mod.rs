@@ -1,4 +1,4 @@
-//! Faults that stay: the bounds of the healthy part.
+//! The bounds that healthy nodes must meet in random scenarios with permanent faults.
 
 mod draw;
 mod members;
@@ -55,10 +55,10 @@ pub(super) fn judge(spec: &Spec, report: &SeedReport, physics: &Physics) -> Vec<
     limits.into_iter().filter_map(bound).collect()
 }
 
-/// The lag of the members that lag for good, if they outnumber the healthy ones. Otherwise zero.
+/// The lag of the permanently lagging members if they outnumber the healthy ones, and otherwise zero.
 ///
-/// A member's failure is noticed by its few observers, so that the load of probes stays constant. They may all lag then.
-/// And a member whose peers answer late cannot tell that from a slow network, on which it has to wait as long.
+/// Each member has only a few observers, to keep the probe load constant, so all of them may be lagging. A member also
+/// cannot distinguish lagging peers from a slow network, on which it must wait just as long.
 fn lag_of_majority(spec: &Spec) -> Duration {
     let mut lagging = 0;
     let mut longest = Duration::ZERO;

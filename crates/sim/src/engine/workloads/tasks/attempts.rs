@@ -1,4 +1,4 @@
-//! The attempts to run one task, and the causes for which they may have used up its tries.
+//! Tracks the attempts to run a task, and checks that each retry that it used up has a legitimate cause.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(super) enum RunEnd {
 #[derive(Debug)]
 struct Run {
     number: u64,
-    /// Whether a stand-in that is cut off has started it, while the origin was well.
+    /// Whether a partitioned stand-in owner started it while the submitting member was healthy.
     is_stray: bool,
     end: Option<RunEnd>,
 }
@@ -57,7 +57,7 @@ impl Attempt {
 
     /// Describes the fault or the drain that has interrupted it.
     fn interruption(&self, troubles: &Troubles, retries: u8, now: Instant) -> Option<String> {
-        // An orderly stop can only lose the result that its worker had no owner for.
+        // A graceful shutdown can lose a result only if the worker had no owner to report it to.
         let is_fault = |trouble: &&Trouble| trouble.harm != Harm::OwedTasks;
         let has_result = matches!(self.end(), Some(RunEnd::Done | RunEnd::Failed));
         if let Some(Assignment { node, start, .. }) = self.assignment {
@@ -98,7 +98,7 @@ impl Attempts {
         assignments.any(|it| *state == State::Running(it.worker) && it.start == start)
     }
 
-    /// Notes that an owner has given a waiting task out. The number of an earlier start may be used again.
+    /// Records that an owner has assigned a queued task. The number of an earlier start may be reused.
     pub(super) fn note_assignment(&mut self, now: Instant, owner: usize, assignment: Assignment) {
         let is_earlier = |it: &Attempt| it.end().is_some() || (it.run.is_none() && !it.owners.contains_key(&owner));
         if self.latest(Some(assignment)).is_some_and(|index| is_earlier(&self.0[index])) {
@@ -139,7 +139,7 @@ impl Attempts {
         owners.iter().max_by_key(|(_, (_, until))| *until).map(|(node, _)| *node)
     }
 
-    /// Names a cause for each try of a task that has ended as failed or lost. The error tells which one is missing.
+    /// Finds a cause for each attempt of a failed or lost task. The error describes the missing cause.
     pub(super) fn explain(
         &self,
         outcome: Outcome,

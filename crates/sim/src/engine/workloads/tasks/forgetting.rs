@@ -1,4 +1,4 @@
-//! Checks of what members forget: the oldest results go first, and permits go with time.
+//! Checks garbage collection of tasks: the oldest results are evicted first, and the committee's start permits expire.
 
 use std::time::Duration;
 

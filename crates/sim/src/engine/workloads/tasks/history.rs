@@ -1,4 +1,4 @@
-//! The things that have happened to one task, for the report of a broken promise.
+//! The event log of one task, which is printed when a check fails.
 
 use gossip_core::Instant;
 use gossip_tasks::State;

@@ -1,4 +1,4 @@
-//! The history of one task, and the promises about it.
+//! The checker's model of one task, and the guarantees that the task must satisfy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,13 +34,13 @@ pub(super) struct Job {
     pub(super) runs: Vec<u64>,
     /// The result that the submitter was told.
     pub(super) told: Option<Arc<[u8]>>,
-    /// The number of its copies that have ended in an orderly stop.
+    /// The number of its replicas that were discarded in graceful shutdowns.
     pub(super) dropped: usize,
-    /// Whether one of those had the result, or its member has reported tasks.
+    /// Whether one of those had the result, or its member reported an incomplete task handoff.
     pub(super) may_vanish: bool,
     /// Whether a member has stopped with the result on its disk.
     pub(super) is_result_saved: bool,
-    /// Whether a member has stopped with the result, and has reported tasks.
+    /// Whether a member stopped with the result and reported an incomplete task handoff.
     pub(super) is_result_owed: bool,
     /// When the submitter was first told of an end other than `lost`, and its life then.
     pub(super) ended: Option<(Instant, usize)>,
@@ -128,7 +128,7 @@ impl Job {
         Ok(())
     }
 
-    /// Whether the submitter's member has all that it ever had, and has been the only owner for a while.
+    /// Whether the submitting member has lost no state, and has been the only owner for a while.
     fn is_owner_current(&self, cx: &Cx<'_>) -> bool {
         let now = cx.stage.now;
         let has_kept_disk = cx.facts.presence[self.origin].has_disk && cx.facts.wiped[self.origin] == 0;

@@ -1,6 +1,10 @@
-//! Tasks, with a worker on every member. A task has the copies that its submitter is told, it ends with one result, it
-//! does not start again after that, and with `once` it starts once. No orderly stop loses it in silence.
-//! It fails or is lost only for causes that have touched it.
+//! Task workload, with a worker on every member. Checks that each task:
+//!
+//! - has the number of replicas reported to its submitter;
+//! - ends with one result, and does not start again afterwards;
+//! - starts only once if it has `once` set;
+//! - is never silently lost in a graceful shutdown;
+//! - fails or is lost only for a cause that actually affected it.
 
 mod attempts;
 mod forgetting;
@@ -88,14 +92,15 @@ fn has_ended_elsewhere(cx: &mut Cx<'_>, node: usize, id: TaskId) -> bool {
     (0..cx.hosts.len()).any(|other| other != node && matches!(state(cx, other, id), Some((State::Ended { .. }, _))))
 }
 
-/// Whether an owner holds a task for a good reason: it allows no repetition, or its origin is out of reach.
+/// Whether an owner legitimately holds a task back, because it has no retries or its submitter is unreachable.
 fn is_undecidable(cx: &mut Cx<'_>, node: usize, id: TaskId, job: &Job) -> bool {
     let has_reason = job.settings.retries == 0 || !cx.facts.is_healthy(job.origin);
     has_reason && cx.with(node, |services, _, _| services.tasks().is_held(id)) == Some(true)
 }
 
-/// Whether an owner holds a task that it knows only from disks. A missing member may have started one without retries.
-/// A missing majority may have ended or cancelled any task, and no disk can show that it has not.
+/// Whether an owner holds back a task that was recovered only from disks. If the task has no retries, an absent member
+/// may already have started it. An absent majority may have completed or cancelled any task, which no disk can rule
+/// out.
 fn awaits_missing_member(cx: &mut Cx<'_>, node: usize, id: TaskId, job: &Job) -> bool {
     let has_stayed_up =
         |keeper: &usize| cx.facts.is_healthy(*keeper) && job.lives[*keeper].is_some_and(|life| cx.runs(*keeper, life));
@@ -326,7 +331,7 @@ impl Jobs {
         }
     }
 
-    /// Checks that the idempotency key of a task names it for as long as its member has it.
+    /// Checks that an idempotency key resolves to the same task for as long as the member retains that task.
     fn check_keys(&self, cx: &mut Cx<'_>) -> Check {
         for (id, job) in self.jobs.iter().filter(|(_, job)| job.settings.key.is_some()) {
             let found = cx.with(job.origin, |services, _, _| {

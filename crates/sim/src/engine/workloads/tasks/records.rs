@@ -1,4 +1,5 @@
-//! Follows the records of tasks at all members. Each end is judged where it first shows, even if it is replaced later.
+//! Tracks the task records on all members. Each outcome is checked where it first appears, even if it is replaced
+//! later.
 
 use gossip_tasks::{Outcome, State, TaskId};
 

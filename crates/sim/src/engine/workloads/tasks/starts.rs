@@ -1,4 +1,5 @@
-//! The runs of tasks. None begins before its delay is over, or after an end that its owner could have known.
+//! Simulates task execution. Checks that no task starts before its delay has elapsed, or after an outcome that its
+//! owner could have known about.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::scenario::spec::Kind;
 
 /// Time for which a member that has met no other one distrusts its disk, before `horizons` divides it.
 const DISTRUST: Duration = Duration::from_secs(600);
-/// The share of a time that passes while the fastest clock measures it.
+/// The ratio of real time to the time measured by the fastest clock.
 const FAST_CLOCK: f64 = 0.99;
 /// The error of an age that has been rounded for packets and disks.
 const ROUNDING: Duration = Duration::from_millis(100);
@@ -31,7 +32,7 @@ impl Jobs {
 
         let assignment = Assignment { node, worker, start };
         let owner = job.attempts.owner_of(assignment).or_else(|| owner_at(cx, node, id)).unwrap_or(node);
-        // An heir that has not met the origin since its goodbye cannot tell that it is back.
+        // A handoff target that has not seen the origin since it left cannot know that it is back.
         let origin = cx.facts.ids[job.origin];
         let origin_status = cx.with(owner, |_, core, _| core.members().get(origin).map(|it| it.status)).flatten();
         let is_heir = origin_status == Some(Status::Left);
@@ -107,8 +108,9 @@ impl Job {
         self.history.note(now, node, &format!("ENDS its run: {end:?}"));
     }
 
-    /// Fails if the owner and the worker of a start could have asked a member that knows of a cancellation. A stand-in
-    /// that has only its disk could have waited for one.
+    /// Fails if a task starts although its owner and worker could have learned that it was cancelled. A stand-in owner
+    /// with only a copy from disk must not start a cancelled or completed task, because it could have waited for a
+    /// member that knows.
     fn check_known_ends(&self, cx: &mut Cx<'_>, id: TaskId, starters: [usize; 2], has_only_disk: bool) -> Check {
         let now = cx.stage.now;
         let lately = Instant::ZERO + now.since(Instant::ZERO).saturating_sub(SPREAD);
