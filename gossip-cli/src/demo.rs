@@ -1,4 +1,4 @@
-//! `gossip demo`. With `--keep`, an agent joins the cluster, serves the web dashboard and submits tasks.
+//! `gossip demo`. With `--keep`, an agent joins the cluster, serves the status page and submits tasks.
 
 use std::convert::Infallible;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The web dashboard in a real browser. Without Chromium and its driver, only the HTTP response is tested.
+//! The status page in a real browser. Without Chromium and its driver, only the HTTP response is tested.
 
 use std::io::{BufRead as _, BufReader, Lines, Read as _, Write as _};
 use std::net::TcpStream;

@@ -26,9 +26,8 @@ impl LeaseClock for SystemClock {
     }
 }
 
-/// Returns how long the machine has been suspended. This wraps [`gossip_handle::suspended`] because the API
-/// compatibility check cannot follow a re-export from another crate.
-// The check of interfaces cannot follow a re-export from another crate.
+/// Returns how long the machine has been suspended. See [`gossip_handle::suspended`].
+// This is a wrapper because the API compatibility check cannot follow a re-export from another crate.
 pub fn suspended() -> Duration {
     gossip_handle::suspended()
 }

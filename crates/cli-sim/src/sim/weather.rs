@@ -1,4 +1,4 @@
-//! `gossip sim weather`: generates random network scenarios and checks each run against bounds derived from its
+//! `gossip sim random`: generates random network scenarios and checks each run against bounds derived from its
 //! scenario.
 
 use std::collections::BTreeMap;

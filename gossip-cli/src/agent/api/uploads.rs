@@ -1,4 +1,6 @@
 //! Bounds the memory used by large uploads. Task inputs, results and snapshots are each read one at a time.
+//!
+//! An input or result counts as large based on its `Content-Length`, so this does not cover chunked requests.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Routes that describe the agent: health, metrics, keyring, A2A agent card and web dashboard.
+//! Routes that describe the agent: health, metrics, keyring, A2A agent card and status page.
 
 pub(super) mod card;
 pub(super) mod health;

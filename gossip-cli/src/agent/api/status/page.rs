@@ -1,4 +1,4 @@
-//! The live web dashboard at `/`. It is a single self-contained document that reads only this API.
+//! The live status page at `/`. It is a single self-contained document that reads only this API.
 //!
 //! The served HTML contains no member-supplied data; the script inserts that as plain text. The Content Security Policy
 //! forbids other scripts, other origins and framing.
