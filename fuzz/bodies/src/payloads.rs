@@ -23,7 +23,7 @@ const BULK_BYTES: usize = 400_000;
 /// Lengths of payloads: around a datagram, around a frame, and around that memory.
 const LENGTHS: [usize; 8] = [10, 1100, 1300, 5000, 20_000, 66_000, 150_000, BULK_BYTES + 1];
 /// Time in which a payload must arrive after the last lie.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The topic of the payload that must arrive.
 const LAST: &[u8] = b"last";
 
@@ -70,10 +70,10 @@ pub fn payloads(bytes: &[u8]) {
 
     network.isolated = None;
     let is_whole = |members: &[Member]| members.iter().all(|member| member.node.members().live() == members.len());
-    assert!(network.run_until(PATIENCE, is_whole), "the members do not find each other again");
+    assert!(network.run_until(TIMEOUT, is_whole), "the members do not find each other again");
     let now = network.now;
     if network.hosts[0].node.broadcasts_mut(now).send(LAST, &payload(5000)).is_ok() {
-        assert!(network.run_until(PATIENCE, |members| members[1].has_last), "the last payload does not arrive");
+        assert!(network.run_until(TIMEOUT, |members| members[1].has_last), "the last payload does not arrive");
     }
 }
 

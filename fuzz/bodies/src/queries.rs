@@ -17,7 +17,7 @@ use crate::network::{DELAY, Network};
 const LIAR: usize = 2;
 const STEPS: usize = 24;
 /// Time in which an honest query must be answered after the last lie.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Writes a message. It may name this query or round of an honest member.
 type Generator = fn(u64, &mut Input<'_>) -> Vec<u8>;
@@ -76,7 +76,7 @@ pub fn queries(bytes: &[u8]) {
     let Member { node, services } = &mut network.hosts[0].member;
     let (last, _) = services.queries().ask(node, network.now, query(&mut Input(&[]))).expect("the query is valid");
     let is_answered = |machines: &[Machine]| machines[0].seen.answered.contains(&(last, id(1)));
-    assert!(network.run_until(PATIENCE, is_answered), "the query after the last lie has no answer");
+    assert!(network.run_until(TIMEOUT, is_answered), "the query after the last lie has no answer");
 }
 
 fn send(network: &mut Network<Machine>, number: u64, input: &mut Input<'_>) {

@@ -31,10 +31,10 @@ pub fn restore(bytes: &[u8]) {
         }
         node.check();
         let remembered = node.node().snapshot().to_vec();
-        let mut heir = Subject::new(1, &config);
-        assert!(heir.restore(Instant::ZERO, &remembered), "a node restores its own snapshot");
-        assert_eq!(heir.node().snapshot().to_vec(), remembered, "the restored node writes the same snapshot");
-        heir.check();
+        let mut restored = Subject::new(1, &config);
+        assert!(restored.restore(Instant::ZERO, &remembered), "a node restores its own snapshot");
+        assert_eq!(restored.node().snapshot().to_vec(), remembered, "the restored node writes the same snapshot");
+        restored.check();
     }
     go_on(&mut node, &mut input);
 }

@@ -28,7 +28,7 @@ const MEMORY: u64 = 1024;
 /// Number of times a second that each agent may wake a thread.
 const WAKEUPS: u64 = 20;
 /// Time limit of each step of the test.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn number(variable: &str, otherwise: u64) -> u64 {
     std::env::var(variable).ok().map_or(otherwise, |text| text.parse().expect("a number"))
@@ -63,7 +63,7 @@ async fn ask_until<T>(socket: &Path, right: impl Fn(&Value) -> Option<T>) -> T {
             yield_now().await;
         }
     };
-    timeout(PATIENCE, found).await.expect("it becomes true")
+    timeout(TIMEOUT, found).await.expect("it becomes true")
 }
 
 /// Processor time that this process has used so far.
@@ -136,6 +136,6 @@ async fn idle_agents_in_one_process_cost_little() {
     }
     for (socket, running) in sockets.iter().zip(running) {
         ask(socket, "POST /v1/leave").await;
-        assert_eq!(timeout(PATIENCE, running).await.expect("it ends").expect("it does not panic"), Ok(()));
+        assert_eq!(timeout(TIMEOUT, running).await.expect("it ends").expect("it does not panic"), Ok(()));
     }
 }

@@ -19,7 +19,7 @@ use crate::exit::{Code, Failure, Kind};
 use crate::{output, socket, task};
 
 /// Maximum time to wait for an answer. The slowest one takes half a minute: that to a join which no contact answers.
-pub(super) const PATIENCE: Duration = Duration::from_secs(120);
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Maximum length in bytes of an answer, and of a line of one. The longest message takes 192 MiB in JSON by default.
 const MAX_ANSWER: usize = 256 << 20;
@@ -40,7 +40,7 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(socket: PathBuf) -> Self {
-        Self { socket, timeout: PATIENCE }
+        Self { socket, timeout: RESPONSE_TIMEOUT }
     }
 
     /// Returns a client that waits this much longer for each answer.

@@ -7,7 +7,7 @@ use std::ops::Deref;
 use gossip_api::current::{self as api, Entry, Json, Request};
 use serde_json::Value;
 
-use super::http::{CUT_OFF, Client, Lines, PATIENCE, unreadable};
+use super::http::{CUT_OFF, Client, Lines, RESPONSE_TIMEOUT, unreadable};
 use crate::exit::Failure;
 use crate::output;
 
@@ -74,7 +74,7 @@ impl Entries {
             if let Some(waiting) = &mut self.waiting {
                 return Ok(waiting.pop_front());
             }
-            let line = tokio::time::timeout(PATIENCE, self.lines.line()).await.unwrap_or(Ok(None))?;
+            let line = tokio::time::timeout(RESPONSE_TIMEOUT, self.lines.line()).await.unwrap_or(Ok(None))?;
             let line = line.ok_or_else(|| {
                 Failure::failed("the agent's answer ended too early: the list is incomplete").hint(CUT_OFF)
             })?;

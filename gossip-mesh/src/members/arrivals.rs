@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossip_core::{Instant, MemberChange, MemberEvent};
 
 /// Maximum time to wait for a member's name and tags. A bare node has none.
-const PATIENCE: Duration = Duration::from_secs(2);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// New members that were not reported yet.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ impl<P> Arrivals<P> {
         let waiting = self.0.iter().position(|(_, waiting)| waiting.id == event.id);
         match (waiting, event.change) {
             (None, MemberChange::Up | MemberChange::Flapping) if !named => {
-                self.0.push((now + PATIENCE, event));
+                self.0.push((now + METADATA_TIMEOUT, event));
                 Vec::new()
             }
             (None, _) => vec![event],
@@ -79,7 +79,7 @@ mod tests {
         let mut arrivals = Arrivals::new();
         arrivals.take(NOW, event(MemberChange::Up, 1), false);
         assert_eq!(arrivals.take_due(NOW), []);
-        assert_eq!(arrivals.take_due(NOW + PATIENCE), [event(MemberChange::Up, 1)]);
+        assert_eq!(arrivals.take_due(NOW + METADATA_TIMEOUT), [event(MemberChange::Up, 1)]);
         arrivals.take(NOW, event(MemberChange::Up, 2), false);
         let both = [event(MemberChange::Up, 2), event(MemberChange::Down, 2)];
         assert_eq!(arrivals.take(NOW, event(MemberChange::Down, 2), false), both);

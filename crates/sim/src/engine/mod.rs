@@ -40,7 +40,7 @@ use host::{Host, Start};
 use lasting::Lasting;
 use ledger::Ledger;
 use members::Members;
-pub(crate) use members::{Disk, PARTS, PATIENCE, PAUSE, PROBE, REACHED};
+pub(crate) use members::{Disk, PARTS, PAUSE, PROBE, REACHED, RECOVERY_TIMEOUT};
 use stage::{Due, Input, Stage, Step, Trace};
 
 use crate::random::{Random, Stream, mix};

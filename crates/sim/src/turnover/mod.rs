@@ -21,7 +21,7 @@ use crate::random::{Random, Stream};
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const ABSENCE: Duration = Duration::from_secs(20 * 24 * 3600);
 /// Number of probe intervals after which a wait fails.
-const PATIENCE: u32 = 500;
+const TIMEOUT_INTERVALS: u32 = 500;
 const SERVERS: usize = 4;
 const KEYS: u8 = 8;
 
@@ -253,7 +253,7 @@ impl Turnover {
     }
 
     fn wait(&mut self, failure: &str, holds: impl Fn(&Net) -> bool) -> Checked {
-        if self.net.run_until(PATIENCE * self.config.membership.probe_interval, holds) {
+        if self.net.run_until(TIMEOUT_INTERVALS * self.config.membership.probe_interval, holds) {
             Ok(())
         } else {
             Err(failure.into())

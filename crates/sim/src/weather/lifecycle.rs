@@ -4,7 +4,7 @@
 use super::conditions::Conditions;
 use super::draw::{Dice, millis};
 use super::members::{FOUNDING, list};
-use crate::engine::PATIENCE;
+use crate::engine::RECOVERY_TIMEOUT;
 
 /// Maximum number of members at the beginning. Operations add more.
 const MAX_NODES: usize = 6;
@@ -41,7 +41,7 @@ impl Dice {
         }
         self.workloads(drawn, end, limits.has_committee);
         drawn.events.sort_by_key(|event| event.at);
-        drawn.seconds = end + 5 * PATIENCE.as_secs();
+        drawn.seconds = end + 5 * RECOVERY_TIMEOUT.as_secs();
     }
 
     fn setup(&mut self, drawn: &mut Conditions) -> Limits {

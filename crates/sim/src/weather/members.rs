@@ -3,7 +3,7 @@
 use super::Bound;
 use super::conditions::{Conditions, Event};
 use super::draw::{Dice, millis};
-use crate::engine::{PARTS, PATIENCE, PAUSE, PROBE, REACHED};
+use crate::engine::{PARTS, PAUSE, PROBE, REACHED, RECOVERY_TIMEOUT};
 use crate::random::{Random, Stream};
 use crate::report::{SeedReport, Value};
 use crate::scenario::Spec;
@@ -66,7 +66,7 @@ pub fn draw_members(seed: u64) -> Conditions {
     dice.workloads(&mut drawn, end, committee.is_some());
     dice.obstacles(&mut drawn, FOUNDING, end.max(FOUNDING + 1));
     drawn.events.sort_by_key(|event| event.at);
-    drawn.seconds = end + 20 + 2 * PATIENCE.as_secs();
+    drawn.seconds = end + 20 + 2 * RECOVERY_TIMEOUT.as_secs();
     drawn
 }
 

@@ -6,7 +6,7 @@
 use super::conditions::Conditions;
 use super::draw::{Dice, millis};
 use super::members::{FOUNDING, list};
-use crate::engine::PATIENCE;
+use crate::engine::RECOVERY_TIMEOUT;
 
 /// The second at which workloads begin.
 const WORK: u64 = FOUNDING + 2;
@@ -31,7 +31,7 @@ impl Dice {
             _ => self.time_off(drawn),
         };
         drawn.events.sort_by_key(|event| event.at);
-        drawn.seconds = end + 20 + 3 * PATIENCE.as_secs();
+        drawn.seconds = end + 20 + 3 * RECOVERY_TIMEOUT.as_secs();
     }
 
     /// Seats the first three members.

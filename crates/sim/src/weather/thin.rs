@@ -4,7 +4,7 @@
 use super::Bound;
 use super::conditions::Conditions;
 use super::draw::{Dice, millis};
-use crate::engine::PATIENCE;
+use crate::engine::RECOVERY_TIMEOUT;
 use crate::engine::thin::{BUSY, BYTES};
 use crate::random::{Random, Stream};
 use crate::report::{SeedReport, Value};
@@ -59,7 +59,7 @@ pub(super) fn draw(seed: u64, mode: Mode) -> Option<Conditions> {
 
     if matches!(mode, Mode::Members | Mode::LastingMembers) {
         drawn.member.push(("disk", millis(dice.scale(0.5, 5.0))));
-        drawn.seconds += 2 * PATIENCE.as_secs();
+        drawn.seconds += 2 * RECOVERY_TIMEOUT.as_secs();
     }
     if matches!(mode, Mode::LastingNodes | Mode::LastingMembers) {
         drawn.is_lasting = true;

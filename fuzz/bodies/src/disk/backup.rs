@@ -17,7 +17,7 @@ use crate::snapshot::damage;
 /// The place of the file's length in its header.
 const LENGTH: std::ops::Range<usize> = 16..24;
 /// Time in which a restore must end, and a write after it.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Changes a snapshot, mostly with a valid length and checksum, and restores it in a new cluster.
 ///
@@ -51,7 +51,7 @@ fn seal(file: &mut [u8]) {
 fn restore(snapshot: Snapshot) {
     let mut network = machine::cluster(None);
     let is_ready = |machines: &[Machine]| machines.iter().all(|it| it.member.services.phase() == Phase::Ready);
-    assert!(network.run_until(PATIENCE, is_ready), "the members do not start");
+    assert!(network.run_until(TIMEOUT, is_ready), "the members do not start");
     let now = network.now;
     let Member { node, services } = &mut network.hosts[0].member;
     for key in &snapshot.shared {
@@ -74,6 +74,6 @@ fn restore(snapshot: Snapshot) {
 }
 
 fn await_answer(network: &mut Network<Machine>) -> Answer<Reply> {
-    network.run_until(PATIENCE, |machines| machines[0].seen.answer.is_some());
+    network.run_until(TIMEOUT, |machines| machines[0].seen.answer.is_some());
     network.hosts[0].seen.answer.take().expect("the restored committee answers")
 }

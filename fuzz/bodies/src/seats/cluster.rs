@@ -7,7 +7,7 @@ use gossip_committee::registry::{Command, Condition, Registry};
 use gossip_committee::{Committee, Faults, Moment, News, PORT};
 use gossip_core::{Config, Identity, Instant, KeyPair, Lane, Layer, Node};
 
-use super::{PATIENCE, SLACK};
+use super::{SLACK, TIMEOUT};
 
 /// The seat that may lie, the seat that writes, and the member without a seat.
 pub(super) const LIAR: usize = 0;
@@ -135,7 +135,7 @@ impl Cluster {
             assert!(seat.log.len() < SLACK + 4 * self.decided_bytes, "a log has {} bytes", seat.log.len());
         }
         let waited = self.asked.front().map(|at| self.now.since(*at));
-        assert!(waited <= Some(PATIENCE), "an honest write has waited for {waited:?}");
+        assert!(waited <= Some(TIMEOUT), "an honest write has waited for {waited:?}");
     }
 
     /// Handles the timers, events, writes and packets of a member. Returns whether it may have more to do.

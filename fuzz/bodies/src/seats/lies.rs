@@ -6,7 +6,7 @@ use gossip_committee::{Faults, MAX_COMMAND, PORT, Put as _};
 use gossip_core::NodeId;
 use sha2::{Digest as _, Sha256};
 
-use super::PATIENCE;
+use super::TIMEOUT;
 use super::cluster::{Cluster, LIAR, STRANGER, WRITER};
 use crate::input::Input;
 
@@ -126,7 +126,7 @@ fn lead_without_work(cluster: &mut Cluster, input: &mut Input<'_>) {
     }
     let has_lead = cluster.honest().leader() == Some(id(cluster, LIAR));
     let lost = Duration::from_millis((next(cluster) - first) * (PAUSE_MS - elapsed));
-    assert!(!has_lead || lost < PATIENCE, "decided time has lost {lost:?}");
+    assert!(!has_lead || lost < TIMEOUT, "decided time has lost {lost:?}");
 }
 
 /// Sends a message to the honest seats whose bits are set, in pieces if it fits no frame.

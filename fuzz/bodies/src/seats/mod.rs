@@ -15,7 +15,7 @@ use crate::input::Input;
 /// Maximum number of steps of an input.
 const STEPS: usize = 24;
 /// Time in which an honest write has to be decided, whatever the liar does.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which nothing of the lies may be left in memory.
 const CALM: Duration = Duration::from_secs(15);
 /// Memory that the cluster may gain besides its decisions, and the bytes that a log may gain besides them.

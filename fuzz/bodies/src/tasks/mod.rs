@@ -25,7 +25,7 @@ const HASTE: NonZeroU32 = NonZeroU32::new(1000).expect("it is not zero");
 /// Time after which an owner has asked whether its tasks still run.
 const LONG_RUN: Duration = Duration::from_secs(35);
 /// Time in which an honest task must be done after the last lie.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Inputs name the tasks below this number, and some that no honest member reaches.
 const NAMED: u64 = 4;
 /// The skill of that task. The liar never names it.
@@ -78,7 +78,7 @@ pub fn tasks(bytes: &[u8]) {
 fn do_last_task(network: &mut Network<Member>) {
     network.isolated = None;
     let is_whole = |members: &[Member]| members.iter().all(|member| member.node.members().live() == members.len());
-    assert!(network.run_until(PATIENCE, is_whole), "the members do not find each other again");
+    assert!(network.run_until(TIMEOUT, is_whole), "the members do not find each other again");
 
     let now = network.now;
     let [origin, worker, _] = &mut network.hosts[..] else { unreachable!("there are three members") };
@@ -91,7 +91,7 @@ fn do_last_task(network: &mut Network<Member>) {
     while submit("u").is_ok_and(|id| id.number + 1 < NAMED) {}
     // Waiting tasks may fill the memory. An honest member can cause that, too.
     let Some(id) = submit(LAST).ok().filter(|id| id.number >= NAMED) else { return };
-    network.run_until(PATIENCE, |members| members[0].outcome.is_some());
+    network.run_until(TIMEOUT, |members| members[0].outcome.is_some());
     let Member { tasks: Some(tasks), outcome, .. } = &mut network.hosts[0] else { unreachable!("it is honest") };
     assert!(*outcome == Some(Outcome::Done), "the last task is {outcome:?}: {:?}, {:?}", tasks.why(id), tasks.get(id));
 }

@@ -8,8 +8,8 @@ use super::error::{ApiError, of_long_value};
 use super::http::admission::Class;
 use super::http::answer::{Answer, Reply, Serialized};
 use super::http::guard::Guard;
+use super::http::limiter::Slot;
 use super::http::request::{Body, check_values};
-use super::http::room::Place;
 use super::keys::{aggregates, diff, import, listing, plain, typed, watch};
 use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
@@ -24,7 +24,7 @@ pub(super) async fn answer(
     route: &Route,
     query: &str,
     body: &mut Body,
-    place: &Place,
+    slot: &Slot,
 ) -> Result<Answer, ApiError> {
     let operation = route.operation();
     if is_for_operators(operation) {
@@ -37,9 +37,9 @@ pub(super) async fn answer(
         Operation::RestoreSnapshot => Input { query, json: Bytes::new(), file: Some(body) },
         _ => Input { query, json: read_body(state, route, body).await?, file: None },
     };
-    place.admit(Class::of(route, query), &state.http)?;
+    slot.admit(Class::of(route, query), &state.http)?;
     lifecycle::await_start(state, operation).await;
-    call_handler(state, guard, place, operation, input).await
+    call_handler(state, guard, slot, operation, input).await
 }
 
 /// A request that is not decoded yet.
@@ -72,7 +72,7 @@ macro_rules! request_type {
 /// operation, and every handler returns the response type that its route declares.
 macro_rules! handlers {
     (
-        |$state:ident, $guard:ident, $place:ident, $file:ident|
+        |$state:ident, $guard:ident, $slot:ident, $file:ident|
         $(for $clients:ident { $($name:ident($request:pat) $(as $extended:ident)? => $handler:expr,)* })*
     ) => {
         const _: () = assert!([$($(Operation::$name,)*)*].len() == ROUTES.len(), "a route has no handler");
@@ -88,7 +88,7 @@ macro_rules! handlers {
         async fn call_handler(
             $state: &State,
             $guard: Guard,
-            $place: &Place,
+            $slot: &Slot,
             operation: Operation,
             input: Input<'_>,
         ) -> Result<Answer, ApiError> {
@@ -114,7 +114,7 @@ enum Clients {
 }
 
 handlers! {
-    |state, guard, place, file|
+    |state, guard, slot, file|
 
     for Operators {
         GetAccess(_) => access::show(state)?,
@@ -213,7 +213,7 @@ handlers! {
         // Tasks, workers and their ratings
         ListTasks(request) => task_list::list(state, &request).await?,
         SubmitTask(request) => tasks::submit(state, request).await?,
-        SubmitTasks(request) => task_batches::submit(state, place, request).await?,
+        SubmitTasks(request) => task_batches::submit(state, slot, request).await?,
         ShowInput(request) => tasks::input(state, request).await?,
         ShowTask(request) => tasks::show(state, &request.task).await?,
         WatchTask(request) => tasks::watch(state, &request.task, request.parts).await?,

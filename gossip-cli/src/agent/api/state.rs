@@ -17,7 +17,7 @@ use gossip_mesh::tasks::Queue;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::http::guard::{Access, Port};
-use super::http::room::Room;
+use super::http::limiter::ConnectionLimiter;
 use super::result_streams::ResultStreams;
 use super::uploads::Uploads;
 use crate::agent::feed::Feed;
@@ -48,7 +48,7 @@ pub(in crate::agent) struct State {
     /// The answer of `/v1/config`.
     pub(super) config: Mutex<Configuration>,
     pub(super) http: Access,
-    pub(super) room: Arc<Room>,
+    pub(super) limiter: Arc<ConnectionLimiter>,
     pub(super) results: ResultStreams,
     pub(super) http_addr: Mutex<[Option<SocketAddr>; 2]>,
     pub(in crate::agent) feed: Feed,
@@ -91,7 +91,7 @@ impl State {
             reloads: Reloads::default(),
             config: Mutex::default(),
             http: Access::default(),
-            room: Arc::new(Room::new(mesh)),
+            limiter: Arc::new(ConnectionLimiter::new(mesh)),
             results: ResultStreams::new(),
             http_addr: Mutex::default(),
             changes: Arc::clone(mesh.change_log()),

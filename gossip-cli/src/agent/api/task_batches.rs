@@ -10,7 +10,7 @@ use gossip_tasks::{Copies, TaskId};
 
 use super::error::ApiError;
 use super::http::admission::Class;
-use super::http::room::Place;
+use super::http::limiter::Slot;
 use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
 use super::state::State;
@@ -43,11 +43,11 @@ struct Answer {
 }
 
 /// Submits tasks, and streams their ids once they are safe, and their results on request.
-pub(super) async fn submit(state: &State, place: &Place, request: SubmitTasks) -> Result<Stream<BatchEvent>, ApiError> {
+pub(super) async fn submit(state: &State, slot: &Slot, request: SubmitTasks) -> Result<Stream<BatchEvent>, ApiError> {
     let count = checked_count(request.tasks.len())?;
     let mut all = Vec::with_capacity(count);
     // Under overload, reject each task as a full queue would, because released clients then wait for capacity.
-    let mut invalid = request.wait.then(|| place.admit(Class::Wait, &state.http)).and_then(Result::err);
+    let mut invalid = request.wait.then(|| slot.admit(Class::Wait, &state.http)).and_then(Result::err);
     let admitted = if invalid.is_none() { request.tasks } else { Vec::new() };
     for body in admitted {
         let is_generated = !body.repeated && body.idempotency_key.as_deref().is_some_and(is_key_of_python);

@@ -16,7 +16,7 @@ use crate::exit::Failure;
 /// A request is long above this number of bytes.
 const LONG: usize = 1 << 20;
 /// Maximum time that a submission waits for its turn.
-const PATIENCE: Duration = Duration::from_secs(40);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Results have a separate lock, because an input may be waiting for memory that a result will free.
 #[derive(Default)]
@@ -36,7 +36,7 @@ impl Uploads {
         let turn = match operation {
             _ if body.announced().is_none_or(|len| len <= LONG) => None,
             Operation::SubmitTask | Operation::SubmitTasks => {
-                let Ok(turn) = tokio::time::timeout(PATIENCE, self.inputs.lock()).await else {
+                let Ok(turn) = tokio::time::timeout(QUEUE_TIMEOUT, self.inputs.lock()).await else {
                     return Err(busy(
                         "other large inputs are waiting for memory",
                         "try again when some tasks have ended, or raise tasks.max_bytes",
@@ -48,14 +48,14 @@ impl Uploads {
             _ => None,
         };
         if turn.is_some() {
-            body.hurry();
+            body.enable_stall_timeout();
         }
         Ok(turn)
     }
 
     /// Waits until no other snapshot is in memory.
     pub(super) async fn admit_snapshot(&self) -> Result<OwnedMutexGuard<()>, ApiError> {
-        let turn = tokio::time::timeout(PATIENCE, Arc::clone(&self.snapshots).lock_owned()).await;
+        let turn = tokio::time::timeout(QUEUE_TIMEOUT, Arc::clone(&self.snapshots).lock_owned()).await;
         turn.map_err(|_| busy("another snapshot is being saved or restored", "try again when it is done"))
     }
 }

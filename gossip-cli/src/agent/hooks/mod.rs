@@ -27,7 +27,7 @@ use super::feed::{Item, Subscription};
 use super::line::{Line, message_line};
 
 /// Time that handlers have to end when the agent stops, including the handler of the event `left`.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Limits of the handlers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,7 +121,7 @@ impl Task {
                 self.start(&hooks.limits);
             }
         };
-        if tokio::time::timeout(PATIENCE, drained).await.is_err() {
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, drained).await.is_err() {
             let left = self.waiting.len() + self.running.len();
             tracing::warn!("{left} handlers were stopped or did not run, because the agent ends");
         }

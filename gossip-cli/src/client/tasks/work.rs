@@ -27,7 +27,7 @@ use crate::supervisor::{self, Control, End, Ended, STDERR, STDOUT, Signal, Signa
 /// Interval at which a worker looks for an agent that has stopped.
 const RETRY: Duration = Duration::from_secs(1);
 /// Maximum time that a worker which ends waits for its agent, after the last command.
-const PATIENCE: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for tasks to arrive that the agent has handed out just before the slots were closed.
 const IN_FLIGHT: Duration = Duration::from_millis(50);
 /// The worker exits after this many tasks if the shell failed to find or start the command for all of them.
@@ -199,7 +199,7 @@ impl<'a> Session<'a> {
             if is_over && self.requests.is_empty() {
                 return;
             }
-            give_up = is_over.then(|| give_up.unwrap_or_else(|| Instant::now() + PATIENCE));
+            give_up = is_over.then(|| give_up.unwrap_or_else(|| Instant::now() + SHUTDOWN_TIMEOUT));
         }
     }
 

@@ -29,7 +29,7 @@ use operator::Operator;
 pub(crate) use reached::REACHED;
 pub(super) use reached::Reached;
 use recovery::Recovery;
-pub(crate) use recovery::{PARTS, PATIENCE, PAUSE, PROBE};
+pub(crate) use recovery::{PARTS, PAUSE, PROBE, RECOVERY_TIMEOUT};
 pub(super) use troubles::{AFTERMATH, Harm, Trouble, Troubles};
 
 use super::World;

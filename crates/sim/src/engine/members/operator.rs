@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gossip_core::Instant;
 
-use super::{Alarm, PATIENCE, Phase, Reached, StopPlan};
+use super::{Alarm, Phase, RECOVERY_TIMEOUT, Reached, StopPlan};
 use crate::engine::World;
 use crate::engine::workloads::Check;
 use crate::scenario::Spec;
@@ -165,14 +165,14 @@ impl World<'_> {
         if is_planned_pause {
             self.members.operator.since = now;
         }
-        if now < self.members.operator.since.max(Instant::ZERO + self.spec.calm()) + PATIENCE {
+        if now < self.members.operator.since.max(Instant::ZERO + self.spec.calm()) + RECOVERY_TIMEOUT {
             return Ok(true);
         }
         if presence.phase == Phase::Stopping {
-            return Err(format!("stop: n{node} has not stopped, after {PATIENCE:?} without a fault"));
+            return Err(format!("stop: n{node} has not stopped, after {RECOVERY_TIMEOUT:?} without a fault"));
         }
         if let Some(why) = self.unready(node) {
-            return Err(format!("ready: {why}, after {PATIENCE:?} without a fault"));
+            return Err(format!("ready: {why}, after {RECOVERY_TIMEOUT:?} without a fault"));
         }
 
         // The member cannot become ready, so the operator gives up.

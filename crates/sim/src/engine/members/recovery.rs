@@ -28,7 +28,7 @@ const SILENCE: Duration = Duration::from_secs(25);
 /// Time in which the members notice the last fault. The last calls come no earlier.
 const NOTICE: Duration = Duration::from_secs(8);
 /// Recovery timeout: every subsystem must work again within this time after the last event.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The metrics of the parts: the cluster, the workloads in the order of their kinds, health, and readiness.
 pub(crate) const PARTS: [&str; 10] = [
@@ -119,9 +119,9 @@ impl World<'_> {
         let begin = recovery.probe.as_ref().map_or(calm, |(since, _)| *since);
         let mut names = PARTS.into_iter().chain([PROBE]);
         if let Some((part, why)) = names.find_map(|part| Some((part, recovery.parts.get(part)?.as_ref().err()?))) {
-            if now >= begin + PATIENCE {
+            if now >= begin + RECOVERY_TIMEOUT {
                 let (why, history) = why.split_at(why.find('\n').unwrap_or(why.len()));
-                return Err(format!("{part}: {why}, after {PATIENCE:?} without a fault{history}"));
+                return Err(format!("{part}: {why}, after {RECOVERY_TIMEOUT:?} without a fault{history}"));
             }
         } else if now >= calm + NOTICE {
             recovery.is_over = recovery.probe.is_some();

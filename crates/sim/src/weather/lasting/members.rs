@@ -1,7 +1,7 @@
 //! Generates a random scenario of full members with a task backlog, operational disruptions and permanent faults.
 
 use super::draw::{FOR_GOOD, Run, names};
-use crate::engine::PATIENCE;
+use crate::engine::RECOVERY_TIMEOUT;
 use crate::random::{Random, Stream};
 use crate::weather::conditions::Conditions;
 use crate::weather::draw::{Dice, millis};
@@ -75,7 +75,7 @@ pub fn draw_lasting_members(seed: u64) -> Conditions {
         run.tasks(lasts, has_committee);
     }
     run.drawn.events.sort_by_key(|event| event.at);
-    run.drawn.seconds = FAULTS_BEGIN + lasts + 5 * PATIENCE.as_secs();
+    run.drawn.seconds = FAULTS_BEGIN + lasts + 5 * RECOVERY_TIMEOUT.as_secs();
     run.drawn
 }
 

@@ -36,7 +36,7 @@ pub(crate) async fn restore(
     body: &mut Body,
 ) -> Result<SnapshotRestored, ApiError> {
     let turn = state.uploads.admit_snapshot().await?;
-    body.hurry();
+    body.enable_stall_timeout();
     let bytes = body.read(|max| Some(too_long(max))).await?;
     let read = tokio::task::spawn_blocking(move || Snapshot::from_bytes(&bytes)).await;
     let read = read.map_err(|_| ApiError::failed("the snapshot could not be read"))?;

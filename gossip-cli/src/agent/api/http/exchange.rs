@@ -5,7 +5,7 @@
 //! connection. We therefore hide EOF from hyper while a non-streaming response is in flight. This module reports EOF to
 //! the reader of the request body, which hyper would otherwise leave waiting.
 //!
-//! The same events tell the connection's [`Place`] whether the agent waits for the client.
+//! The same events tell the connection's [`Slot`] whether the agent waits for the client.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -18,10 +18,10 @@ use tokio::sync::Notify;
 
 use super::admission;
 use super::answer::AnswerBody;
-use super::room::Place;
+use super::limiter::Slot;
 
 /// Inactivity timeout for a transfer that other transfers queue behind.
-pub(super) const STANDSTILL: Duration = Duration::from_secs(15);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// A read or a write of fewer bytes is no progress of a transfer.
 const MIN_PROGRESS: usize = 512;
 
@@ -30,7 +30,7 @@ const MIN_PROGRESS: usize = 512;
 pub(crate) struct Exchange {
     state: Mutex<State>,
     ended: Notify,
-    place: Option<Arc<Place>>,
+    slot: Option<Arc<Slot>>,
 }
 
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ struct State {
     stage: Stage,
     output: Output,
     has_had_request: bool,
-    is_hurried: bool,
+    has_stall_timeout: bool,
     /// Wakes the reader from which the end was hidden.
     reader: Option<Waker>,
 }
@@ -64,8 +64,8 @@ enum Output {
 }
 
 impl Exchange {
-    pub(super) fn new(place: Arc<Place>) -> Self {
-        Self { place: Some(place), ..Self::default() }
+    pub(super) fn new(slot: Arc<Slot>) -> Self {
+        Self { slot: Some(slot), ..Self::default() }
     }
 
     pub(super) fn has_had_request(&self) -> bool {
@@ -77,25 +77,25 @@ impl Exchange {
         self.lock().output == Output::Flushed
     }
 
-    /// Limits the pauses of this answer's reader to [`STANDSTILL`].
-    pub(super) fn hurry(&self) {
-        self.lock().is_hurried = true;
+    /// Limits the pauses of this answer's reader to [`STALL_TIMEOUT`].
+    pub(super) fn enable_stall_timeout(&self) {
+        self.lock().has_stall_timeout = true;
     }
 
     pub(super) fn max_pause(&self) -> Option<Duration> {
-        self.lock().is_hurried.then_some(STANDSTILL)
+        self.lock().has_stall_timeout.then_some(STALL_TIMEOUT)
     }
 
     /// Records that bytes were read or written.
     pub(super) fn transferred(&self, len: usize) {
-        if let Some(place) = self.place.as_ref().filter(|_| len >= MIN_PROGRESS) {
-            place.note_progress();
+        if let Some(slot) = self.slot.as_ref().filter(|_| len >= MIN_PROGRESS) {
+            slot.note_progress();
         }
     }
 
     fn report(&self, stage: admission::Stage) {
-        if let Some(place) = &self.place {
-            place.set_stage(stage);
+        if let Some(slot) = &self.slot {
+            slot.set_stage(stage);
         }
     }
 
@@ -105,7 +105,7 @@ impl Exchange {
         let mut state = self.lock();
         state.stage = Stage::Answering;
         state.has_had_request = true;
-        state.is_hurried = false;
+        state.has_stall_timeout = false;
     }
 
     /// Whether the end of the connection has to be hidden for now. The reader is woken when that is over.

@@ -223,7 +223,7 @@ impl Guard {
 
     /// Write timeout for clients that stop reading, since an unread response occupies memory. Unix socket clients have
     /// none, and may stall until they are evicted.
-    pub(crate) fn patience(self) -> Option<Duration> {
+    pub(crate) fn write_timeout(self) -> Option<Duration> {
         (!self.is_socket()).then_some(Duration::from_secs(60))
     }
 

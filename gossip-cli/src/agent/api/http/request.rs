@@ -7,13 +7,13 @@ use http_body_util::BodyExt as _;
 use hyper::StatusCode;
 use hyper::body::{Body as _, Bytes, Incoming};
 
-use super::exchange::{Exchange, STANDSTILL};
+use super::exchange::{Exchange, STALL_TIMEOUT};
 use crate::agent::api::error::ApiError;
 use crate::exit::Failure;
 use crate::{digits, task};
 
 /// Maximum time that a body may take to arrive.
-const PATIENCE: Duration = Duration::from_secs(60);
+const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 /// A body that exceeds the limit by more than this factor is rejected without being drained.
 const SKIPPED: usize = 128;
 /// Bytes that must arrive before memory is allocated for the whole `Content-Length`.
@@ -46,8 +46,8 @@ impl Body {
     }
 
     /// Applies the short inactivity timeout, because other requests queue behind this one.
-    pub(crate) fn hurry(&mut self) {
-        self.max_pause = STANDSTILL;
+    pub(crate) fn enable_stall_timeout(&mut self) {
+        self.max_pause = STALL_TIMEOUT;
     }
 
     /// Discards the unread rest in the background. Otherwise the client's writes would fail before it reads the answer.
@@ -57,9 +57,9 @@ impl Body {
         if incoming.is_end_stream() || incoming.size_hint().lower() > left as u64 {
             return;
         }
-        task::spawn(tokio::time::timeout(PATIENCE, async move {
+        task::spawn(tokio::time::timeout(BODY_TIMEOUT, async move {
             while left > 0
-                && let Ok(Some(Ok(frame))) = tokio::time::timeout(STANDSTILL, incoming.frame()).await
+                && let Ok(Some(Ok(frame))) = tokio::time::timeout(STALL_TIMEOUT, incoming.frame()).await
             {
                 left = left.saturating_sub(frame.data_ref().map_or(0, Bytes::len));
             }
@@ -74,7 +74,7 @@ impl Body {
             biased;
             collected = self.collect() => collected,
             () = exchange.ended() => Err(ApiError::input("the connection ended inside the body")),
-            () = tokio::time::sleep(PATIENCE) => Err(ApiError::input(format!("the body did not arrive within {PATIENCE:?}"))),
+            () = tokio::time::sleep(BODY_TIMEOUT) => Err(ApiError::input(format!("the body did not arrive within {BODY_TIMEOUT:?}"))),
         };
         let max = self.max;
         collected?.ok_or_else(|| {
@@ -95,7 +95,7 @@ impl Body {
         let mut len = 0;
         while least.max(len) <= skipped
             && let Some(frame) =
-                tokio::time::timeout(self.max_pause, self.incoming.frame()).await.map_err(|_| stood_still())?
+                tokio::time::timeout(self.max_pause, self.incoming.frame()).await.map_err(|_| stall_error())?
         {
             let data = frame.map_err(unreadable)?.into_data().unwrap_or_default();
             len += data.len();
@@ -115,8 +115,8 @@ fn unreadable(error: impl std::fmt::Display) -> ApiError {
     ApiError::input(format!("cannot read the body: {error}"))
 }
 
-fn stood_still() -> ApiError {
-    let failure = Failure::busy(format!("the body stood still for {STANDSTILL:?}, and has lost its turn"));
+fn stall_error() -> ApiError {
+    let failure = Failure::busy(format!("the body stood still for {STALL_TIMEOUT:?}, and has lost its turn"));
     ApiError::from(failure.hint("nothing was changed: send the request again"))
         .with_status(StatusCode::SERVICE_UNAVAILABLE)
 }

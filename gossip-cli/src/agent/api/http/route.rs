@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 use super::answer::{Answer, AnswerBody};
 use super::exchange::Exchange;
 use super::guard::Guard;
+use super::limiter::Slot;
 use super::request::Body;
-use super::room::Place;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::state::State;
 use crate::agent::api::{dispatch, lifecycle};
@@ -26,7 +26,7 @@ pub(crate) async fn respond(
     guard: Guard,
     request: Request<Incoming>,
     exchange: &Arc<Exchange>,
-    place: &Place,
+    slot: &Slot,
 ) -> Response<AnswerBody> {
     let (head, body) = request.into_parts();
     let uri = &head.uri;
@@ -36,7 +36,7 @@ pub(crate) async fn respond(
     } else {
         Body::new(body, guard.max_body(), exchange)
     };
-    let answer = async { answer(&state, guard, route?, &head, &mut body, place).await }.await;
+    let answer = async { answer(&state, guard, route?, &head, &mut body, slot).await }.await;
     body.skip_rest();
 
     let reads_keys = head.method == Method::GET && matches!(uri.path(), "/v1/key" | "/v1/keys");
@@ -53,7 +53,7 @@ pub(crate) async fn respond(
         Ok(Answer::Snapshot { pieces, is_confirmed, is_partial }) => {
             warning_headers.extend((!is_confirmed).then_some(UNCONFIRMED_HEADER));
             warning_headers.extend(is_partial.then_some(PARTIAL_HEADER));
-            exchange.hurry();
+            exchange.enable_stall_timeout();
             (StatusCode::OK, "application/octet-stream", AnswerBody::Pieces(pieces))
         }
         Ok(Answer::Stream(lines)) => (StatusCode::OK, "application/x-ndjson", AnswerBody::Lines(lines)),
@@ -86,13 +86,13 @@ async fn answer(
     route: &Route,
     head: &Parts,
     body: &mut Body,
-    place: &Place,
+    slot: &Slot,
 ) -> Result<Answer, ApiError> {
     // HEAD asks for the headers only, so no stream begins and nothing is taken out of the inbox.
     if head.method == Method::HEAD && route.is_stream() {
         return Ok(Answer::Stream(mpsc::channel(1).1));
     }
-    dispatch::answer(state, guard, route, head.uri.query().unwrap_or_default(), body, place).await
+    dispatch::answer(state, guard, route, head.uri.query().unwrap_or_default(), body, slot).await
 }
 
 /// The methods that a path allows. GET always comes with HEAD (RFC 9110, section 9.1).

@@ -20,23 +20,23 @@ use super::admission::Shortage;
 use super::cork::Cork;
 use super::exchange::{Answered, Exchange};
 use super::guard::{CARD, Guard};
-use super::patient::Patient;
+use super::limiter::{Slot, overloaded};
 use super::repoll::repoll;
-use super::room::{Place, overloaded};
 use super::route::respond;
+use super::timeout_stream::TimeoutStream;
 use super::token::CHALLENGES;
 use crate::agent::api::state::State;
 use crate::agent::api::status::card;
 use crate::task::{self, Work};
 
 /// Maximum time for answers in flight once the agent stops.
-const PATIENCE: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum time for a client to send the head of a request, and for a connection to wait for its next request.
-const HEADER_PATIENCE: Duration = Duration::from_secs(30);
-/// Maximum time for the first request of a connection that takes a reserved place.
-const RESERVED_PATIENCE: Duration = Duration::from_secs(2);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum time for the first request of a connection that takes a reserved slot.
+const RESERVED_SLOT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for writing the 503 response to an evicted connection.
-const FAREWELL_PATIENCE: Duration = Duration::from_millis(20);
+const EVICTION_WRITE_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A source of connections.
 pub(crate) trait Accept: Send + Sync + 'static {
@@ -81,20 +81,20 @@ async fn accept(
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok(stream) => {
-                    let place = tokio::select! {
-                        place = state.room.enter(guard) => Arc::new(place),
+                    let slot = tokio::select! {
+                        slot = state.limiter.acquire(guard) => Arc::new(slot),
                         _ = stopped.changed() => break,
                     };
                     while connections.try_join_next().is_some() {}
                     let is_reserved = connections.len() >= guard.max_waits();
-                    let serving = serve(stream, guard, place, is_reserved, Arc::clone(&state), stopped.clone());
+                    let serving = serve(stream, guard, slot, is_reserved, Arc::clone(&state), stopped.clone());
                     let served: Work<()> = Box::pin(serving);
                     connections.spawn(served);
                 }
                 Err(error) => {
                     // Most likely there are no file descriptors left. Connections that end free some.
                     tracing::warn!("cannot accept a connection: {error}");
-                    state.room.make_room(guard).await;
+                    state.limiter.evict_stalled(guard).await;
                 }
             },
             Some(_) = connections.join_next() => {}
@@ -105,29 +105,29 @@ async fn accept(
     drop(leftover);
     let finished = async { while connections.join_next().await.is_some() {} };
     // Streams have ended with the node. A client that still reads an answer after this time is cut off.
-    let _ = tokio::time::timeout(PATIENCE, finished).await;
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, finished).await;
 }
 
-/// Serves a connection until it ends, or has to make room.
+/// Serves a connection until it ends, or is evicted.
 async fn serve(
     mut stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     guard: Guard,
-    place: Arc<Place>,
+    slot: Arc<Slot>,
     is_reserved: bool,
     state: Arc<State>,
     stopped: watch::Receiver<bool>,
 ) {
-    let exchange = Arc::new(Exchange::new(Arc::clone(&place)));
+    let exchange = Arc::new(Exchange::new(Arc::clone(&slot)));
     let stays_silent = async {
-        tokio::time::sleep(RESERVED_PATIENCE).await;
+        tokio::time::sleep(RESERVED_SLOT_TIMEOUT).await;
         !exchange.has_had_request()
     };
     let requests =
-        answer_requests(&mut stream, guard, Arc::clone(&place), Arc::clone(&exchange), Arc::clone(&state), stopped);
+        answer_requests(&mut stream, guard, Arc::clone(&slot), Arc::clone(&exchange), Arc::clone(&state), stopped);
     let may_be_asking = tokio::select! {
         biased;
         () = requests => return,
-        () = place.evicted() => exchange.is_flushed(),
+        () = slot.evicted() => exchange.is_flushed(),
         true = stays_silent, if is_reserved => false,
     };
 
@@ -137,27 +137,27 @@ async fn serve(
         let body = overloaded(Shortage::Connections).body().to_string();
         let head = "HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\nconnection: close";
         let answer = format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-        _ = tokio::time::timeout(FAREWELL_PATIENCE, stream.write_all(answer.as_bytes())).await;
+        _ = tokio::time::timeout(EVICTION_WRITE_TIMEOUT, stream.write_all(answer.as_bytes())).await;
     }
 }
 
 async fn answer_requests(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send,
     guard: Guard,
-    place: Arc<Place>,
+    slot: Arc<Slot>,
     exchange: Arc<Exchange>,
     state: Arc<State>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let stream = Cork::new(Patient::new(stream, Arc::clone(&exchange), guard.patience()));
+    let stream = Cork::new(TimeoutStream::new(stream, Arc::clone(&exchange), guard.write_timeout()));
     let service = service_fn(move |request| {
         let state = Arc::clone(&state);
         let exchange = Arc::clone(&exchange);
-        let place = Arc::clone(&place);
+        let slot = Arc::clone(&slot);
         exchange.begin();
         async move {
             let card = (request.uri().path() == CARD).then(|| request.headers().get(IF_NONE_MATCH).cloned());
-            let mut answer = respond(state, guard, request, &exchange, &place).await;
+            let mut answer = respond(state, guard, request, &exchange, &slot).await;
             if let Some(known) = card {
                 card::allow_caching(&mut answer, known.as_ref());
             }
@@ -168,7 +168,7 @@ async fn answer_requests(
         }
     });
     let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(HEADER_PATIENCE);
+    builder.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(&stream), service));
     let result = tokio::select! {
         result = stream.run(repoll(connection.as_mut())) => result,

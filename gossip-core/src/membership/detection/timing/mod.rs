@@ -55,7 +55,7 @@ pub(super) fn promise_grace<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Dura
 /// Returns how long a member may be unresponsive before its observers declare it down.
 pub(super) fn suspicion_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
     let for_peer = cx.table.state(index).refutations().suspicion_timeout(cx.now, &cx.config.membership.suspicion);
-    cx.table.loss.stretch(for_peer.max(cx.uplink.least_patience(cx.now))) + excess_ack_timeout(cx, index)
+    cx.table.loss.stretch(for_peer.max(cx.uplink.min_suspicion_timeout(cx.now))) + excess_ack_timeout(cx, index)
 }
 
 /// Returns the extra wait per potential confirmer before this node declares a suspect down on its own. It is capped so

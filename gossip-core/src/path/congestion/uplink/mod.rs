@@ -160,7 +160,7 @@ impl Uplink {
 
     /// Returns the minimum suspicion timeout that allows for recent queueing delay, with a margin because other members
     /// may have longer queues.
-    pub(crate) fn least_patience(&self, now: Instant) -> Duration {
+    pub(crate) fn min_suspicion_timeout(&self, now: Instant) -> Duration {
         let (delay, until) = self.longest;
         if now < until { delay.saturating_mul(DELAY_MULTIPLIER).min(MAX_EXTENDED_TIMEOUT) } else { Duration::ZERO }
     }
@@ -522,9 +522,9 @@ mod tests {
             (Uplink::new(Instant::ZERO, SUSPICION_TIMEOUT), |second: u64| Instant::from_micros(second * 1_000_000));
         let timeout = [(1, 30), (2, 30), (3, 230), (4, 40), (5, 930), (10, 40)].map(|(second, millis)| {
             uplink.answered(at(second), 0, Duration::from_millis(millis), false);
-            uplink.least_patience(at(second)).as_millis()
+            uplink.min_suspicion_timeout(at(second)).as_millis()
         });
         assert_eq!(timeout, [0, 0, 1600, 1600, 2500, 80]);
-        assert_eq!(uplink.least_patience(at(15)), Duration::ZERO);
+        assert_eq!(uplink.min_suspicion_timeout(at(15)), Duration::ZERO);
     }
 }

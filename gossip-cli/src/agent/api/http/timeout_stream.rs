@@ -12,18 +12,18 @@ use tokio::time::{Sleep, sleep};
 use super::exchange::Exchange;
 
 /// Wraps a stream. A write that makes no progress for too long fails.
-pub(crate) struct Patient<S> {
+pub(crate) struct TimeoutStream<S> {
     stream: S,
     exchange: Arc<Exchange>,
-    patience: Option<Duration>,
+    write_timeout: Option<Duration>,
     /// Runs while the client reads nothing.
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
-impl<S> Patient<S> {
-    /// Without `patience`, a client may stop reading for ever.
-    pub(crate) fn new(stream: S, exchange: Arc<Exchange>, patience: Option<Duration>) -> Self {
-        Self { stream, exchange, patience, stalled: None }
+impl<S> TimeoutStream<S> {
+    /// Without `write_timeout`, a client may stop reading for ever.
+    pub(crate) fn new(stream: S, exchange: Arc<Exchange>, write_timeout: Option<Duration>) -> Self {
+        Self { stream, exchange, write_timeout, stalled: None }
     }
 
     fn watch_write(&mut self, cx: &mut Context<'_>, progress: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
@@ -34,17 +34,17 @@ impl<S> Patient<S> {
     }
 
     fn watch<T>(&mut self, cx: &mut Context<'_>, progress: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        let patience = progress.is_pending().then(|| self.exchange.max_pause().or(self.patience));
-        let Some(patience) = patience.flatten() else {
+        let write_timeout = progress.is_pending().then(|| self.exchange.max_pause().or(self.write_timeout));
+        let Some(write_timeout) = write_timeout.flatten() else {
             self.stalled = None;
             return progress;
         };
-        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(patience)));
+        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(write_timeout)));
         stalled.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for TimeoutStream<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let (room, before) = (buf.remaining() > 0, buf.filled().len());
@@ -55,7 +55,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for TimeoutStream<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let progress = Pin::new(&mut this.stream).poll_write(cx, buf);
@@ -100,12 +100,12 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     #[tokio::test(start_paused = true)]
     async fn a_client_that_reads_nothing_is_given_up() {
         let (_silent, server) = duplex(4);
-        let mut server = Patient::new(server, Arc::default(), Some(PATIENCE));
+        let mut server = TimeoutStream::new(server, Arc::default(), Some(TIMEOUT));
         assert_eq!(server.write_all(b"more than fits").await.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 
@@ -113,19 +113,19 @@ mod tests {
     async fn a_download_with_a_turn_must_not_stand_still_at_a_socket() {
         let (_silent, server) = duplex(4);
         let exchange = Arc::<Exchange>::default();
-        exchange.hurry();
-        let mut server = Patient::new(server, exchange, None);
-        let written = tokio::time::timeout(PATIENCE, server.write_all(b"more than fits")).await;
+        exchange.enable_stall_timeout();
+        let mut server = TimeoutStream::new(server, exchange, None);
+        let written = tokio::time::timeout(TIMEOUT, server.write_all(b"more than fits")).await;
         assert_eq!(written.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_client_that_reads_slowly_is_served() {
         let (mut slow, server) = duplex(4);
-        let mut server = Patient::new(server, Arc::default(), Some(PATIENCE));
+        let mut server = TimeoutStream::new(server, Arc::default(), Some(TIMEOUT));
         let writing = tokio::spawn(async move { server.write_all(&[7; 12]).await });
         for _ in 0..3 {
-            advance(PATIENCE / 2).await;
+            advance(TIMEOUT / 2).await;
             slow.read_exact(&mut [0; 4]).await.unwrap();
         }
         writing.await.unwrap().unwrap();

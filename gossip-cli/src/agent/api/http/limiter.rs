@@ -18,27 +18,27 @@ use crate::exit::Failure;
 /// Interval at which a full listener looks for a stalled connection to evict.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// The room for the connections of all listeners.
-pub(crate) struct Room {
-    occupants: Mutex<Occupants>,
-    vacated: Notify,
+/// Limits the number of connections across all listeners.
+pub(crate) struct ConnectionLimiter {
+    connections: Mutex<Connections>,
+    released: Notify,
     gauge: Gauge,
 }
 
-struct Occupants {
+struct Connections {
     admission: Admission,
     /// For each connection, the signal that ends it.
     evictions: HashMap<u64, Arc<Notify>>,
 }
 
-impl Occupants {
+impl Connections {
     /// The number of connections for `status`. Short requests have a reserve beyond the limit that it shows.
     fn shown_count(&self) -> usize {
         self.evictions.len().min(self.admission.max_waits())
     }
 }
 
-impl Room {
+impl ConnectionLimiter {
     pub(crate) fn new(mesh: &Mesh) -> Self {
         let files = getrlimit(Resource::Nofile).current.and_then(|files| u32::try_from(files).ok());
         let admission = Admission::new(files.unwrap_or(u32::MAX) as usize);
@@ -47,78 +47,78 @@ impl Room {
             .with_way_back(
                 "raise the agent's limit of open files (`ulimit -n`, LimitNOFILE), or stop clients that wait",
             );
-        let occupants = Occupants { admission, evictions: HashMap::new() };
-        Self { occupants: Mutex::new(occupants), vacated: Notify::new(), gauge: mesh.add_limit(limit) }
+        let connections = Connections { admission, evictions: HashMap::new() };
+        Self { connections: Mutex::new(connections), released: Notify::new(), gauge: mesh.add_limit(limit) }
     }
 
     /// Waits for a connection slot. Meanwhile, other clients queue in the listener's backlog.
-    pub(super) async fn enter(self: &Arc<Self>, listener: Guard) -> Place {
+    pub(super) async fn acquire(self: &Arc<Self>, listener: Guard) -> Slot {
         loop {
-            if let Some(place) = self.try_enter(listener) {
-                return place;
+            if let Some(slot) = self.try_acquire(listener) {
+                return slot;
             }
-            self.make_room(listener).await;
+            self.evict_stalled(listener).await;
         }
     }
 
     /// Evicts a stalled connection, and waits briefly for any connection to close.
-    pub(super) async fn make_room(&self, listener: Guard) {
-        let vacated = self.vacated.notified();
+    pub(super) async fn evict_stalled(&self, listener: Guard) {
+        let released = self.released.notified();
         let evicted = self.lock().admission.evict(Instant::now(), listener);
         if let Some(eviction) = evicted.and_then(|id| self.lock().evictions.get(&id).cloned()) {
             eviction.notify_one();
         }
-        _ = tokio::time::timeout(RETRY, vacated).await;
+        _ = tokio::time::timeout(RETRY, released).await;
     }
 
-    fn try_enter(self: &Arc<Self>, listener: Guard) -> Option<Place> {
-        let mut occupants = self.lock();
-        let id = occupants.admission.open(Instant::now(), listener)?;
-        let eviction = Arc::clone(occupants.evictions.entry(id).or_default());
-        self.gauge.set(occupants.shown_count());
-        Some(Place { room: Arc::clone(self), id, eviction })
+    fn try_acquire(self: &Arc<Self>, listener: Guard) -> Option<Slot> {
+        let mut connections = self.lock();
+        let id = connections.admission.open(Instant::now(), listener)?;
+        let eviction = Arc::clone(connections.evictions.entry(id).or_default());
+        self.gauge.set(connections.shown_count());
+        Some(Slot { limiter: Arc::clone(self), id, eviction })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Occupants> {
-        self.occupants.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Connections> {
+        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The place of one connection. Dropping it frees the place.
-pub(crate) struct Place {
-    room: Arc<Room>,
+/// The capacity held by one connection, which is released on drop.
+pub(crate) struct Slot {
+    limiter: Arc<ConnectionLimiter>,
     id: u64,
     eviction: Arc<Notify>,
 }
 
-impl Place {
-    /// Lets a request in, or counts its refusal.
+impl Slot {
+    /// Admits a request, or counts its rejection.
     pub(crate) fn admit(&self, class: Class, access: &Access) -> Result<(), ApiError> {
-        let admitted = self.room.lock().admission.admit(Instant::now(), self.id, class);
+        let admitted = self.limiter.lock().admission.admit(Instant::now(), self.id, class);
         admitted.map_err(overloaded).inspect_err(|_| access.add(Refusal::Overloaded))
     }
 
     pub(super) fn set_stage(&self, stage: Stage) {
-        self.room.lock().admission.set_stage(Instant::now(), self.id, stage);
+        self.limiter.lock().admission.set_stage(Instant::now(), self.id, stage);
     }
 
     pub(super) fn note_progress(&self) {
-        self.room.lock().admission.note_progress(Instant::now(), self.id);
+        self.limiter.lock().admission.note_progress(Instant::now(), self.id);
     }
 
-    /// Returns once the connection has to make room.
+    /// Returns once the connection is evicted.
     pub(super) async fn evicted(&self) {
         self.eviction.notified().await;
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
-        let mut occupants = self.room.lock();
-        occupants.admission.close(Instant::now(), self.id);
-        occupants.evictions.remove(&self.id);
-        self.room.gauge.set(occupants.shown_count());
-        self.room.vacated.notify_waiters();
+        let mut connections = self.limiter.lock();
+        connections.admission.close(Instant::now(), self.id);
+        connections.evictions.remove(&self.id);
+        self.limiter.gauge.set(connections.shown_count());
+        self.limiter.released.notify_waiters();
     }
 }
 
