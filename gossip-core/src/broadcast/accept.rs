@@ -159,7 +159,7 @@ impl<P: Peer> Broadcast<P> {
         self.log.history.get(index).is_some_and(Message::is_in_parts)
     }
 
-    /// Also sends a message that this node published directly to the root of the tree, as PIM-SM does (RFC 7761 §3.1).
+    /// Sends the root of the tree an extra copy of a locally published message, as PIM-SM does (RFC 7761 §3.1).
     ///
     /// In a large cluster this saves the hops up the tree, at the cost of two extra copies. The direct copy is not
     /// retransmitted, because the tree delivers the message anyway.

@@ -47,7 +47,7 @@ impl Retransmissions {
         left.is_some()
     }
 
-    /// Credits the budget for an acked message.
+    /// Adds to the retransmission budget when a message is acknowledged.
     pub(crate) fn earn_retransmission(&mut self) {
         self.budget = (self.budget + 1).min(MAX_RETRANSMISSION_BUDGET);
         self.is_measured = true;
