@@ -255,7 +255,7 @@ fn messages_that_overflow_the_history_while_a_member_is_down_are_a_gap_soon() {
 
 /// A sender without `broadcast.repair` has no flow control, as one up to version 0.1.3.
 #[test]
-fn a_hole_in_a_flood_without_flow_control_is_repaired() {
+fn gap_in_a_burst_without_flow_control_is_repaired() {
     let mut cluster = linked(3, 64 << 20, |config| config.broadcast.history_bytes = 1 << 20);
     let mut config = cluster.node(1).config().clone();
     config.broadcast.repair = false;

@@ -142,7 +142,7 @@ fn slow_and_brisk() -> Cluster {
 }
 
 #[test]
-fn a_promised_ping_that_does_not_come_is_noticed_within_a_period_or_two() {
+fn missed_heartbeat_is_detected_within_two_periods() {
     for after in 0..10 {
         let mut cluster = slow_and_brisk();
         cluster.run(after);

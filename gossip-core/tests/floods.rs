@@ -82,7 +82,7 @@ fn backpressure_prevents_loss_with_concurrent_publishers() {
 }
 
 #[test]
-fn a_single_message_is_not_lost_in_the_flood_of_others() {
+fn single_message_survives_a_flood_from_other_senders() {
     let mut cluster = members(5);
     flood(&mut cluster, &[1, 2], SendOptions::new(), 10_000, |cluster, millisecond| {
         short_cut(cluster, millisecond);

@@ -163,7 +163,7 @@ fn run_slowly(
 }
 
 #[test]
-fn a_crash_is_known_within_thirty_seconds_however_slow_the_loops_are() {
+fn crash_is_detected_within_thirty_seconds_despite_slow_event_loops() {
     for (count, slow) in [(4, 1), (3, 3), (12, 12)] {
         for &millis in crate::size(&[600, 2000][..], &[450, 600, 1000, 1400, 2000]) {
             let loops = (slow, Duration::from_millis(millis));
@@ -200,7 +200,7 @@ fn a_full_member_table_gets_quiet() {
 }
 
 #[test]
-fn heavy_loss_does_not_start_one_roll_call_after_the_other() {
+fn heavy_loss_does_not_cause_repeated_roll_calls() {
     let probes = |cluster: &Cluster| cluster.nodes.values().map(|node| node.stats().probes).sum::<u64>();
     let mut cluster = settled(50);
     cluster.lost = |packet| cluster::is_lost(packet, 750);

@@ -68,7 +68,7 @@ fn a_value_that_is_too_long_is_fetched_once_and_its_successor_arrives() {
 }
 
 #[test]
-fn a_full_store_gets_quiet_and_still_takes_changes_of_its_keys() {
+fn full_store_backs_off_and_still_accepts_updates() {
     let mut cluster = with_small_member(|config| config.kv.max_entries = 16);
     set(&mut cluster, 1, "first", 1);
     arrives(&mut cluster, "first", 1, 5);

@@ -101,7 +101,7 @@ fn who_restricts_itself_to_nothing_gets_everything_among_those_who_do() {
 }
 
 #[test]
-fn what_is_sent_just_after_somebody_wants_it_comes() {
+fn message_sent_right_after_subscribing_is_delivered() {
     let mut cluster = divided(24, 1);
     for round in 0..20 {
         let at = 2 + round % 20;

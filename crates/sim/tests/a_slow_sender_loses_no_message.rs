@@ -18,7 +18,7 @@ const BESIDE_A_CRASH_LOOP: &str = r#"
 "#;
 
 #[test]
-fn members_in_a_crash_loop_do_not_use_up_its_socket() {
+fn crash_looping_members_do_not_exhaust_the_socket_buffer() {
     let scenario = Scenario::parse(BESIDE_A_CRASH_LOOP, "t.toml").unwrap();
     for seed in 1..=crate::sized(1, 3) {
         let metrics = run(&scenario, seed, &mut |_| ()).unwrap().metrics;

@@ -115,7 +115,7 @@ fn with_all_safeguards_the_rows_hold() {
 }
 
 #[test]
-fn at_heavy_loss_live_nodes_are_killed_without_vetoes_and_confirmations() {
+fn heavy_loss_causes_false_positives_without_vetoes_and_confirmations() {
     let seed = breaks(HALF_LOST, &[Veto, Confirmations]);
     assert_eq!(broken(HALF_LOST, &[], &[seed, seed + 1][..crate::sized(1, 2)]), [""; 0]);
 }
@@ -129,7 +129,7 @@ fn at_heavy_loss_confirmations_alone_suffice_in_most_runs() {
 }
 
 #[test]
-fn late_readers_kill_others_without_confirmations_and_abstention() {
+fn slow_receivers_cause_false_positives_without_confirmations_and_abstention() {
     let row = crate::sized(SMALL_LATE, LATE);
     breaks(row, &[Confirmations, Abstention]);
     holds(row, &[Confirmations]);
@@ -137,7 +137,7 @@ fn late_readers_kill_others_without_confirmations_and_abstention() {
 
 #[test]
 #[ignore = "long: several runs of 64 nodes"]
-fn late_readers_are_killed_again_and_again_without_vetoes() {
+fn slow_receivers_are_repeatedly_declared_down_without_vetoes() {
     breaks(LATE, &[Veto, Abstention]);
     breaks(LATE, &[Veto, Asking]);
     let seed = breaks(LATE, &[Veto]);
@@ -146,7 +146,7 @@ fn late_readers_are_killed_again_and_again_without_vetoes() {
 
 #[test]
 #[ignore = "long: several runs with a forger"]
-fn forged_verdicts_kill_unless_their_subject_is_asked() {
+fn forged_verdicts_cause_false_positives_without_verification() {
     breaks(FORGE, &[Asking, Abstention]);
     breaks(FORGE, &[Asking, Confirmations]);
     breaks(FORGE, &[Asking]);

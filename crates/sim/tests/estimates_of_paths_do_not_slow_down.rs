@@ -13,7 +13,7 @@ fn measure(name: &str, changes: &[(&str, &str)], metric: &str) -> f64 {
 }
 
 #[test]
-fn members_that_lagged_learn_of_a_crash_as_soon_as_the_others() {
+fn past_receive_lag_does_not_delay_crash_detection() {
     let small = [
         ("nodes", "20"),
         ("duration", "110s"),

@@ -44,7 +44,7 @@ fn members_that_pass_a_long_payload_on_are_not_held_down() {
 
 #[test]
 #[ignore = "long: needs 15 seeds"]
-fn members_with_little_patience_wait_longer_while_answers_are_late() {
+fn short_suspicion_timeout_adapts_to_queueing_delay() {
     let text = r#"
         name = "impatient"
         nodes = 32

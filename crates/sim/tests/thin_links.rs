@@ -63,7 +63,7 @@ const ABSENCE: &str = "restart = { nodes = ['n3'], down = '30s', state = 'lost' 
 const IMPORT: &str = "kv = { on = 'n0', op = 'set', keys = 1000, values = 500 }";
 
 #[test]
-fn a_joiner_gets_the_keys_once() {
+fn joining_member_receives_each_key_once() {
     assert_holds(STREAMS, &[(10, ABSENCE), (20, IMPORT)]);
 }
 

@@ -43,7 +43,7 @@ fn cost_of_steady_writes(former_writers: u64) -> u64 {
 }
 
 #[test]
-fn steady_writes_cost_little_more_beside_many_former_writers() {
+fn steady_writes_stay_cheap_with_many_departed_writers() {
     let few = cost_of_steady_writes(0);
     let many = cost_of_steady_writes(600);
     assert!(many < few + 3 * 30 * 1000, "{many} bytes against {few}");
