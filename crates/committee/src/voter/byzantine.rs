@@ -20,13 +20,13 @@ use crate::wire::message::{Message, proposal_bytes, vote_bytes};
 
 /// The values that a Byzantine seat has seen. Each has a conflicting twin whose time differs by one millisecond.
 #[derive(Debug, Default)]
-pub(crate) struct Lies {
+pub(crate) struct Equivocations {
     /// Maps either twin's hash to the hashes sent to each half of the peers.
     twins: BTreeMap<Id, [Id; 2]>,
     last: Option<[Id; 2]>,
 }
 
-impl Lies {
+impl Equivocations {
     /// Records a proposed value.
     pub(crate) fn hear(&mut self, value: &Value) {
         let Some(twins) = twins(value) else { return };
@@ -92,7 +92,7 @@ fn trial(seed: u64, seats: usize, liars: usize) -> usize {
     let mut cluster = Cluster::with_faults(seed, seats, seats, Faults::Lies);
     cluster.liars = liars;
     for liar in 0..liars {
-        cluster.world.with(liar, |committee, _, _| committee.voter.lies = Some(Lies::default()));
+        cluster.world.with(liar, |committee, _, _| committee.voter.lies = Some(Equivocations::default()));
     }
     for step in 0..crate::sized(40, 200) {
         let honest = liars + cluster.world.below(seats - liars);

@@ -75,7 +75,7 @@ pub(crate) struct Voter {
     /// For each seat, the recent heights for which its vote has arrived.
     participation: Participation,
     #[cfg(test)]
-    lies: Option<byzantine::Lies>,
+    lies: Option<byzantine::Equivocations>,
 }
 
 impl Voter {

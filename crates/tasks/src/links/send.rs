@@ -14,7 +14,7 @@ use gossip_core::{CommandError, Node, NodeId, Peer};
 
 use crate::extras::Extras;
 use crate::links::outbox::{DueReport, ReportKey, SEND_RETRY_DELAY, Sent, large_bytes};
-use crate::owner::starts::GiveFailure;
+use crate::owner::starts::AssignFailure;
 use crate::replica::copies::CopyResponse;
 use crate::rules::holders::Holders;
 use crate::task::{Outcome, Record, Skill, State, TaskId};
@@ -424,8 +424,8 @@ impl Tasks {
                         self.route_report(Report { id, start, worker, hops: 0, kind });
                     }
                 }
-                Failure::Unsent | Failure::NoMemory => self.on_give_failed(to, id, start, GiveFailure::NotStarted),
-                _ => self.on_give_failed(to, id, start, GiveFailure::MaybeStarted),
+                Failure::Unsent | Failure::NoMemory => self.on_give_failed(to, id, start, AssignFailure::NotStarted),
+                _ => self.on_give_failed(to, id, start, AssignFailure::MaybeStarted),
             }
         }
     }

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use gossip_core::{Identity, NodeId};
 
-use super::starts::GiveFailure;
+use super::starts::AssignFailure;
 use crate::task::{Adoption, Record, TaskId};
 use crate::tasks::Tasks;
 
@@ -76,7 +76,7 @@ impl Tasks {
             }
 
             if record.adoption == Adoption::AfterDrain && record.task.is_repeatable() {
-                self.on_give_failed(worker.id, id, record.starts, GiveFailure::NotStarted);
+                self.on_give_failed(worker.id, id, record.starts, AssignFailure::NotStarted);
             } else {
                 // If the owner now holds the task, it must not wait for adoption a second time.
                 self.store.change(id, |record| record.adoption = Adoption::Impossible);

@@ -22,7 +22,7 @@ use crate::task::{Adoption, Outcome, Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Message, Report, ReportKind};
 
-use super::starts::GiveFailure;
+use super::starts::AssignFailure;
 
 /// A report that has been forwarded this many times without reaching its owner is dropped.
 const MAX_REPORT_HOPS: u8 = 20;
@@ -87,7 +87,7 @@ impl Tasks {
             }
             ReportKind::Declined => {
                 let skill = record.task.skill.clone();
-                self.on_give_failed(worker.id, id, start, GiveFailure::NotStarted);
+                self.on_give_failed(worker.id, id, start, AssignFailure::NotStarted);
                 self.owner.forget_offer(worker.id, &skill);
             }
             ReportKind::Cancel if !record.has_ended() => {

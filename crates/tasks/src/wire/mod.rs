@@ -29,7 +29,7 @@ pub(crate) enum Message {
     /// Worker to owner: a request for up to `slots` tasks for this skill.
     Take { skill: Skill, slots: u8, refuses_crashed: bool },
     /// Owner to worker: the response to `Take`, with the tasks to run and whether more are waiting.
-    Give { skill: Skill, more: Offer, tasks: Vec<Given> },
+    Give { skill: Skill, more: Offer, tasks: Vec<Assignment> },
     /// Task records, for their owner or for a replica.
     Copies(Vec<(TaskId, Record)>),
     /// Worker to owner: progress and results. Other members may forward them.
@@ -145,7 +145,7 @@ pub(crate) fn encode_piece(transfer: u64, offset: usize, data: &[u8]) -> Vec<u8>
 
 /// A task that an owner gives to a worker.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Given {
+pub(crate) struct Assignment {
     pub(crate) id: TaskId,
     /// Number of this start, from 1.
     pub(crate) start: u32,
@@ -409,7 +409,7 @@ mod tests {
             Message::Give {
                 skill,
                 more: Offer::Withdrawn,
-                tasks: vec![Given { id, start: 1, task: record.task, has_crashed: false }],
+                tasks: vec![Assignment { id, start: 1, task: record.task, has_crashed: false }],
             },
             Message::Copies(records()),
             Message::Reports(reports.into_iter().map(report).collect()),
@@ -477,7 +477,7 @@ mod tests {
         let skill: Skill = "a".parse().unwrap();
         let holders = Holders::decode(&[7; 17]).unwrap();
         let claimed = Claimed { id, claims: Claims::default(), holders: holders.clone() };
-        let given = Given { id, start: 1, task: record.task.clone(), has_crashed: true };
+        let given = Assignment { id, start: 1, task: record.task.clone(), has_crashed: true };
         let listed = [&[17][..], &[7; 17]].concat();
         for (message, start, end) in [
             (Message::Offer { skill: skill.clone(), offer: Offer::Available(9) }, vec![0, 2, 9, 1], vec![b'a']),

@@ -7,7 +7,7 @@ use gossip_collections::Cursor;
 use gossip_core::{Identity, Instant, NodeId};
 
 use super::{
-    Begin, CHOOSE_BEST, CRASHED, Claimed, FINAL, Given, HAS_EXTRAS, NEEDS_PERMIT, Offer, Report, ReportKind,
+    Assignment, Begin, CHOOSE_BEST, CRASHED, Claimed, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Offer, Report, ReportKind,
     SAVED_WITHOUT_INPUT,
 };
 use crate::extras::Extras;
@@ -165,11 +165,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub(super) fn given(&mut self) -> Option<Given> {
+    pub(super) fn given(&mut self) -> Option<Assignment> {
         let id = self.id()?;
         let start = self.u32()?;
         let (task, extras) = self.task()?;
-        Some(Given { id, start, task, has_crashed: extras.get(CRASHED).is_some() })
+        Some(Assignment { id, start, task, has_crashed: extras.get(CRASHED).is_some() })
     }
 
     pub(super) fn record(&mut self) -> Option<(TaskId, Record)> {
