@@ -15,8 +15,9 @@ use crate::wire::ClusterKey;
 /// Maximum number of counter ranges per writer. At the limit, a new range is only accepted if it touches an existing
 /// one or starts at counter 1.
 const MAX_RUNS: usize = 1024;
-/// Approximate encoded size of a writer in a context page. `RUN_BYTES` is the size of each of its counter ranges.
+/// Approximate encoded size of a writer in a context page.
 const WRITER_BYTES: usize = 24;
+/// Approximate encoded size of a counter range in a context page.
 const RUN_BYTES: usize = 2;
 
 /// Returns the maximum number of writers in the context. This exceeds the limit for local writes by
@@ -47,7 +48,7 @@ pub(crate) struct Context {
     fingerprint: u64,
     /// The total number of counter ranges across all writers.
     runs: usize,
-    /// The memory budget's limit on `runs`. Operations that bypass the limit on writers also bypass this limit.
+    /// The memory budget's limit on `runs`. It does not apply when the caller passes `usize::MAX` as `max_writers`.
     pub(in crate::kv) max_runs: Option<usize>,
     /// The number of writes seen from active writers, modulo 2^64.
     writes: u64,
@@ -81,8 +82,8 @@ impl Context {
         !self.records.all.is_empty() && self.runs(dot.writer).is_empty() && self.records.runs(dot.writer).contains(dot)
     }
 
-    /// Marks as seen the writes of active writers that the retirement records list, starting with the record at index
-    /// `first`.
+    /// For each active writer that appears in a retirement record at index `first` or later, marks the writes that the
+    /// records list as seen.
     pub(crate) fn apply_records(&mut self, key: &ClusterKey, first: usize) {
         let mut next = self.writers_after(None).next().map(|(writer, _)| writer);
         while let Some(writer) = next {

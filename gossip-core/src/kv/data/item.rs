@@ -41,7 +41,7 @@ pub(crate) const fn ledger_bytes(_: &Item) -> usize {
     0
 }
 
-/// Returns the size of the item that counts towards `max_value`.
+/// Returns the number of the item's bytes that count towards `max_value`.
 ///
 /// If the content exceeds the limit, its metadata is not counted, so that a counter at the size limit can still be
 /// deleted or replaced. Deleting a counter can make it larger, because the deletion records each per-writer total that

@@ -108,8 +108,9 @@ impl<P: Peer> KvState<P> {
         outcome
     }
 
-    /// Stores a new plain value that needs no merge, as the fast path of [`Self::join_remote`]. Returns false without
-    /// changing anything for any other kind of entry. The caller must add the stored write to the causal context.
+    /// Stores a new plain value that needs no merge. This is the fast path of [`Self::join_remote`]. Returns false
+    /// without changing anything for any other kind of entry. The caller must add the stored write to the causal
+    /// context.
     pub(in crate::kv) fn try_join_plain(&mut self, cx: &mut Cx<'_, P>, key: Key, entry: &Entry<'_>) -> bool {
         let State::Value { stamp, value } = entry.state else { return false };
         let needs_checks = entry.own && self.own.are_signed() || value.len() > cx.config.kv.max_value;
@@ -189,8 +190,8 @@ impl<P: Peer> KvState<P> {
     fn joined(&self, cx: &Cx<'_, P>, local: &Item, incoming: &Item) -> Item {
         let mut item = local.clone();
         // An item keeps a history of superseded writes, which can be pruned only once every member has seen the item's
-        // latest writes. That is not yet true of a write that has just arrived, so prune before the merge as well as
-        // after it. Otherwise a frequently written key would accumulate every writer that ever wrote it.
+        // latest writes. A merge usually adds a write that not every member has seen yet, so prune before the merge as
+        // well as after it. Otherwise a frequently written key would accumulate every writer that ever wrote it.
         self.prune_stable(&mut item);
         // The context prevents a deleted key from being resurrected. Simulations can disable this safeguard to
         // demonstrate its effect.
@@ -373,8 +374,8 @@ impl<P: Peer> KvState<P> {
 
     /// Returns a rejection if the item's writes do not fit in the causal context, or `None` if they do.
     ///
-    /// Such an item must not be stored. If the key is later deleted and its tombstone is garbage-collected, only the
-    /// context prevents those writes from being resurrected.
+    /// An item whose writes do not fit must not be stored. If the key is later deleted and its tombstone is
+    /// garbage-collected, only the context prevents those writes from being resurrected.
     fn rejection(&self, cx: &mut Cx<'_, P>, item: &Item) -> Option<JoinOutcome> {
         let max_writers = max_writers(cx.config, cx.budget);
         if item.dots().iter().any(|dot| !self.context.has_writer_capacity(max_writers, dot.writer)) {
@@ -403,9 +404,9 @@ fn is_superseded_by(expired: &Item, other: &Item, now: Instant) -> bool {
 
 /// Whether a merged item exceeds this node's size limit.
 ///
-/// For a register, the limit applies to each value separately. For a counter, set or map, it grows with the number of
-/// writes in the item. With a fixed limit, one member might reject a write that others accepted in a different order,
-/// and the replicas would never converge.
+/// For a register, the limit applies to each value separately. For a counter, set or map, the limit grows with the
+/// number of writes in the item. With a fixed limit, one member might reject a write that others accepted in a
+/// different order, and the replicas would never converge.
 fn is_too_large(item: &Item, config: &Config) -> bool {
     let max_value = config.kv.max_value;
     match item.content().as_register() {

@@ -10,8 +10,8 @@ use crate::identity::Identity;
 
 /// The memory overhead of each write in a set, map or counter, in addition to its encoded size.
 const DOT_BYTES: usize = 192;
-/// A key keeps a history of the writers whose writes it has superseded. The memory estimate ignores this many of them,
-/// because members prune that history at different times.
+/// The number of writers in a key's history of superseded writes that the memory estimate ignores. Members prune that
+/// history at different times, so counting every writer would make their estimates differ.
 const FREE_PAST_WRITERS: usize = 2;
 
 /// The space used by keys that have content. `bytes` is 0 unless memory accounting is enabled.

@@ -25,28 +25,29 @@ const MAX_HISTORY: usize = 64;
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Stability {
     /// The sequence number of this replica's current state, which increases whenever the replica's fingerprint changes.
-    /// `history` holds the fingerprints and sequence numbers of the most recent states.
     number: u64,
+    /// The fingerprints and sequence numbers of the most recent states.
     history: VecDeque<(u64, u64)>,
     /// For each member, the sequence number of the latest local state whose writes the member is known to have seen.
     seen: BTreeMap<Identity, u64>,
     /// The sequence number and version vector of an earlier state of this replica. That state becomes stable once every
     /// member has seen all of its writes.
     next: Option<(u64, BTreeMap<Identity, u64>)>,
-    /// The version vector of the writes that every member has seen. `reached` is the sequence number of the replica
-    /// state that it describes.
+    /// The version vector of the writes that every member has seen.
     stable: BTreeMap<Identity, u64>,
+    /// The sequence number of the replica state that `stable` describes.
     reached: u64,
-    /// When `next` was captured. `reached_began` is when the latest stable state was captured.
+    /// When `next` was captured.
     began: Instant,
+    /// When the latest stable state was captured.
     reached_began: Instant,
     /// The members that were still missing writes from `next` after `membership.forget_after`. Once this is set, the
     /// node waits only for them, so that a steady stream of new members cannot delay stability forever.
     awaited: Option<BTreeMap<Identity, u64>>,
     checked_at: Instant,
     /// The last time at which a member was absent, meaning that it was down, had left or had only just joined.
-    /// `has_absence` is true if any member was absent at the latest check.
     absence_at: Instant,
+    /// Whether any member was absent at the latest check.
     has_absence: bool,
     /// The number of live members at the last check.
     live_members: usize,
@@ -76,9 +77,9 @@ impl Stability {
 
     /// Records how many members are known and how many are alive, in order to detect absent members.
     ///
-    /// Stability can advance without absent members, but expired entries must not be purged without them. If there are
-    /// expired entries when the last member returns, the state gets a new sequence number, which forces the returning
-    /// members to confirm it too.
+    /// Writes can become stable while a member is absent, but expired entries must not be purged until that member has
+    /// caught up. If there are expired entries when the last absent member returns, the current state gets a new
+    /// sequence number, so that the returning members must reach it too.
     fn record_members(&mut self, now: Instant, known: usize, live: usize, has_expired_entries: bool) {
         let were_keys_waiting = self.has_absence && has_expired_entries;
         self.has_absence = known > live || live > self.live_members.max(1);

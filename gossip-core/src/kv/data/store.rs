@@ -40,13 +40,14 @@ pub(crate) struct Store {
     dead_entries: DeadEntries,
     /// Maps each write that is still part of a key to that key. Nothing is stored about other writes.
     dot_index: DotIndex,
-    /// The number of writes referenced by keys in `index`. `expired_writes` is the same count for expired entries.
+    /// The number of writes referenced by keys in `index`.
     indexed_writes: usize,
+    /// The number of writes referenced by expired entries.
     expired_writes: usize,
     expiring: BTreeSet<(Instant, Key)>,
-    /// The sum of the hashes of all writes referenced by keys in `index`. `deleted_sum` is the same sum for
-    /// tombstones.
+    /// The sum of the hashes of all writes referenced by keys in `index`.
     fingerprint: u64,
+    /// The sum of the hashes of all writes referenced by tombstones.
     deleted_sum: u64,
     /// The number of keys that are visible to the application.
     live: usize,
@@ -66,8 +67,8 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Creates a store for about `max_entries` keys. Its index has one cell for every four keys, but at least 64 and at
-    /// most [`Index::DEFAULT_CELLS`].
+    /// Creates a store for about `max_entries` keys. The index's reconciliation sketch has one cell for every four
+    /// keys, but at least 64 and at most [`Index::DEFAULT_CELLS`].
     pub(crate) fn new(hashes: &ClusterKey, max_entries: usize) -> Self {
         let cells = (max_entries / 4).clamp(64, Index::<Key>::DEFAULT_CELLS);
         Self {

@@ -111,8 +111,8 @@ impl<P: Peer> KvState<P> {
             return Err(KvError::OverBudget { max: cx.budget.keys });
         }
 
-        // Evict tombstones and expired entries to free space. Any that cannot be evicted are deletions that have not
-        // been replicated yet.
+        // Evict tombstones and expired entries to free space. The store may still be full afterwards, because a
+        // tombstone cannot be evicted until its deletion has been replicated.
         self.trim_dead_entries(cx, unknown_keys);
         if unknown_keys > 0 && self.store.len() + unknown_keys > max_entries {
             return Err(KvError::Full { max: max_entries });
@@ -126,8 +126,8 @@ impl<P: Peer> KvState<P> {
     /// Whether a reserved key (one that tasks, the committee or access control depend on) fits in the space set aside
     /// for such keys.
     ///
-    /// That space is 1/16 of the budget and is available even if the store is full. The only shared reserved key is
-    /// exempt from the key count limit, and gets extra space for its value.
+    /// That space is 1/16 of the budget and is available even if the store is full. The committee's key, which is the
+    /// only shared reserved key, is exempt from the key count limit, and gets extra space for its value.
     fn has_reserved_capacity(&self, cx: &Cx<'_, P>, key: &Key, growth: Size) -> bool {
         let used = self.store.reserved();
         let shared_bytes = if key.scope() == Scope::Shared { cx.budget.value } else { 0 };

@@ -29,7 +29,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 
 /// A key is near its size limit if its remaining space is less than this many bytes, or less than half of
-/// `kv.max_value`. Such a key will soon need a ledger, the compact form of retired writers' counter totals.
+/// `kv.max_value`. Such a key will soon need a ledger, which is the compact form of retired writers' counter totals.
 const MIN_LEDGER_DISTANCE: usize = 2048;
 /// Space is considered low once the number of deleted counters exceeds `kv.max_entries` divided by this number. Deleted
 /// counters are then purged sooner.

@@ -2,8 +2,9 @@
 //!
 //! Deleting a counter leaves a *deletion record* of each writer's total. The member that deleted the counter sends the
 //! key's heads (latest writes) to the [confirmers](super::confirmers), which respond with their own heads. Once both
-//! sides have merged each other's heads, no count depends on the record. The member then makes another write, the
-//! *purge*, which removes the record on all members. Members also occasionally purge counters that others deleted.
+//! sides have merged each other's heads, no counter value depends on the record. The deleting member then makes another
+//! write, the *purge*, which removes the record on all members. Members also occasionally purge counters that others
+//! deleted.
 
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -34,19 +35,21 @@ const MIN_AGE: Duration = Duration::from_secs(10);
 /// The mean cluster-wide interval between takeover scans. In a takeover scan, a member also tries to purge counters
 /// that other members deleted.
 const TAKEOVER_INTERVAL: Duration = Duration::from_secs(10);
-/// A member that ignores this many confirmation requests is not queried again for `UNRESPONSIVE_BACKOFF`. Versions up
-/// to 0.1.4 never respond.
+/// The number of unanswered confirmation requests after which a member is considered unresponsive. Versions up to 0.1.4
+/// never respond.
 const MAX_ATTEMPTS: u8 = 6;
+/// How long to wait before querying an unresponsive member again.
 const UNRESPONSIVE_BACKOFF: Duration = Duration::from_secs(60);
-/// Maximum number of keys examined per scan for deleted counters. `MAX_QUERIED` is the maximum number of members that
-/// are asked for confirmation concurrently.
+/// Maximum number of keys examined per scan for deleted counters.
 const MAX_SCANNED: usize = 256;
+/// Maximum number of members that are asked for confirmation concurrently. It also limits the number of keys that are
+/// read from one request or response.
 const MAX_QUERIED: usize = 64;
 /// Maximum number of concurrent latest writes (heads) that a confirmation request lists for one key.
 const MAX_HEADS: usize = 16;
-/// The encoded size of a key in a confirmation request, excluding its name and its latest writes. `HEAD_BYTES` is the
-/// size of each of those writes.
+/// The encoded size of a key in a confirmation request, excluding its name and its latest writes.
 const KEY_BYTES: usize = 4;
+/// The encoded size of each of a key's latest writes in a confirmation request.
 const HEAD_BYTES: usize = 32;
 
 #[derive(Debug, Default)]
@@ -55,13 +58,14 @@ pub(in crate::kv) struct Purger {
     keys: BTreeSet<Key>,
     /// The last key that the current scan has examined.
     scan_cursor: Option<Key>,
-    /// Whether the current scan also covers counters that other members deleted. `takeover_at` is when the next such
-    /// scan starts.
+    /// Whether the current scan also covers counters that other members deleted.
     takes_over: bool,
+    /// When the next takeover scan is due.
     takeover_at: Instant,
     due: Instant,
-    /// The sequence number of the outstanding request. `checks` lists the keys in it.
+    /// The sequence number of the outstanding confirmation request.
     number: u32,
+    /// The keys in the outstanding confirmation request.
     checks: Vec<PendingPurge>,
     /// The members that have not responded to the confirmation request yet, each with the number of requests sent to
     /// it. A member is identified by its id and generation, because a restarted member cannot confirm on behalf of its
@@ -357,8 +361,8 @@ impl<P: Peer> KvMut<'_, P> {
                 continue;
             }
             if check.key.owner().is_some_and(|owner| owner != self.cx.me.id) {
-                // Only the owner may write this key, but the owner has departed, so remove the local copy without a
-                // write.
+                // A purge is a write, and only the owner may write this key. The owner has departed, so remove just the
+                // local copy instead.
                 if item.content().covered_by(&dots) {
                     self.state.store_item(&self.cx, &check.key, Item::default());
                 }

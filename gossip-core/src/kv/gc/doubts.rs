@@ -25,8 +25,8 @@ use crate::protocol::Cx;
 pub(super) const MIN_CAPACITY: usize = 16_384;
 /// The memory overhead of each writer in a `DoubtList`, expressed as an equivalent number of counter ranges.
 const RUNS_PER_WRITER: usize = 4;
-/// A batch update rebuilds a `DoubtList` from scratch if the batch has at least this many ranges and the list is at
-/// most this many times as large as the batch.
+/// The threshold for rebuilding a `DoubtList` from scratch in a batch update. The batch must have at least this many
+/// ranges, and the list must be at most this many times as large as the batch.
 const REBUILD_RATIO: usize = 64;
 
 #[derive(Debug)]
@@ -108,8 +108,8 @@ impl DoubtList {
         self.halves().iter().any(|half| half.of(&last.writer).first().is_some_and(|run| run.0 <= last.counter))
     }
 
-    /// Returns `(contained, last)`, where `contained` is whether the list contains the given write. The same answer
-    /// applies to all of the writer's writes from `counter` through `last`.
+    /// Returns `(contained, last)`, where `contained` is whether the list contains the given write. All of the writer's
+    /// writes from `counter` through `last` are likewise in the list, or likewise absent from it.
     pub(super) fn stretch(&self, writer: Identity, counter: u64) -> (bool, u64) {
         let older = stretch(self.older.of(&writer), counter);
         let recent = stretch(self.recent.of(&writer), counter);

@@ -1,7 +1,7 @@
 //! Expires keys whose TTL has elapsed, including during time that the node was suspended or stopped.
 //!
 //! Renewing the TTL of a typed key, such as a counter or set, preserves the key's earlier writes. If the key expires on
-//! one member, those writes may therefore still be valid elsewhere, so the member only hides the key from readers. In
+//! one member, those writes may therefore still be valid elsewhere, so that member only hides the key from readers. In
 //! contrast, each write of a plain value supersedes the previous one, so an expired plain value is removed.
 
 use alloc::borrow::Cow;
@@ -63,7 +63,8 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Reduces the TTLs of restored keys by the node's downtime. The downtime is measured by the wall clock, which may
-    /// be wrong, so keys that expire as a result are only dropped locally.
+    /// be wrong, so if a key expires as a result, this node drops its own copy but still accepts the key from other
+    /// members.
     pub(in crate::kv) fn apply_downtime(&mut self, cx: &mut Cx<'_, P>, keys: Vec<Key>, time: Duration) {
         let mut dropped = Vec::new();
         for key in keys.into_iter().filter(|_| !time.is_zero()) {

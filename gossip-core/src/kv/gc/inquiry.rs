@@ -3,10 +3,10 @@
 //! A doubt is resolved when another member knows that the write was superseded and this node has seen every write that
 //! the other member has seen. This node must then have seen the superseding write too.
 //!
-//! Usually a single probe proves both conditions: the fingerprints match and the sender has no doubts. Otherwise this
-//! node runs a *round* with one member. It requests the status of the skipped writes and then the member's causal
-//! context, and waits until it has seen every write in that context. A round terminates even under continuous writes.
-//! Rounds are driven by incoming probes, so they need no timer.
+//! Usually a single probe proves both conditions: the fingerprints match and the probe's sender has no doubts.
+//! Otherwise this node runs a *round* with one member. It requests the status of the skipped writes and then the
+//! member's causal context, and waits until it has seen every write in that context. A round terminates even under
+//! continuous writes. Rounds are driven by incoming probes, so they need no timer.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -30,8 +30,8 @@ use crate::wire::kv::inquiry::{Fate, Inquiry, Run, Stretch};
 use crate::wire::{List, NoSpace, Writer, tag};
 
 /// The minimum interval between rounds. In a round, this node asks one member whether certain writes were superseded.
-/// The interval doubles after each unsuccessful round, up to `MAX_DOUBLINGS` times.
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
+/// Maximum number of times that `ROUND_INTERVAL` doubles. It doubles after each unsuccessful round.
 const MAX_DOUBLINGS: u32 = 7;
 /// Querying a member whose fingerprint differs transfers the whole causal context. To limit bandwidth, such a round of
 /// queries is delayed by this much per byte of the context.
@@ -75,8 +75,8 @@ pub(in crate::kv) struct DoubtResolver<P> {
     /// backoff.
     pub(super) unsuccessful_rounds: u32,
     /// Whether the sender of the current packet has seen writes that it cannot prove were superseded.
-    /// `has_read_inquiry` ensures that only one `KV_INQUIRY` section per packet is processed.
     sender_doubts: bool,
+    /// Whether the current packet has already had a `KV_INQUIRY` section. Only the first one is processed.
     has_read_inquiry: bool,
 }
 
@@ -121,9 +121,9 @@ fn runs_of(skipped: &DoubtList) -> Vec<Run> {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Whether this node has seen writes that it cannot prove were superseded. If so, its probes must carry a warning.
-    /// The writes of expired entries count too, because the fingerprint excludes them even though they have not been
-    /// superseded.
+    /// Whether this node has seen writes that it cannot prove were superseded. If so, its probes must carry the
+    /// `KV_DOUBTING` marker. The writes of expired entries count too, because the fingerprint excludes them even though
+    /// they have not been superseded.
     pub(in crate::kv) fn has_doubts(&self) -> bool {
         !self.doubts.is_empty() || self.store.dead_entries().expired() > 0
     }

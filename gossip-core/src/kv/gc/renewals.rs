@@ -2,8 +2,8 @@
 //!
 //! Normally the write deletes that content, so that a counter restarts from zero even on members whose copy expires
 //! slightly later. However, if this node has missed a renewal of the TTL, the content is still live elsewhere and
-//! deleting it would lose data. A node that may have missed a renewal therefore only drops its own copy and marks
-//! those writes as in doubt (see `doubts`). The new value then merges with any renewed content.
+//! deleting it would lose data. A node that may have missed a renewal therefore only drops its own copy and marks the
+//! old content's writes as in doubt (see `doubts`). The new value then merges with any renewed content.
 
 use core::time::Duration;
 
@@ -84,9 +84,9 @@ impl<P: Peer> KvMut<'_, P> {
             return true;
         }
 
-        // Decide whether members that are down need an explicit deletion. A member that missed the write that set the
-        // TTL does, or it would resurrect its older content when it returns. On a member that saw that write, the key
-        // expires anyway unless the member renews it.
+        // A member that is down needs an explicit deletion only if it missed the write that set the TTL, because it
+        // would then resurrect its older content when it returns. If it saw that write, its copy expires anyway, unless
+        // it renews the TTL.
         let all_know_ttl = expired.heads().iter().all(|head| state.stability.is_stable(head));
         // Copies on live members may expire slightly later than this node's copy, so a write soon after the expiry must
         // still delete them, even while a member is down. This matters because a member can be down for a day, during
@@ -105,7 +105,8 @@ impl<P: Peer> KvMut<'_, P> {
     ///
     /// A write supersedes the same writer's earlier writes to the key. If other members hold those writes and may have
     /// renewed their TTL, this node switches to a new writer identity so that they survive. The switch requires that
-    /// every member has seen the earlier writes, so it happens at most once per outage.
+    /// every member has seen the earlier writes. An unreachable member cannot see the writes of the new identity, so
+    /// the switch happens at most once per outage.
     pub(in crate::kv) fn salts_after_drop(&self, expired: &Item) -> Salts {
         let Self { state, cx, .. } = self;
         let writer = state.writer_identity(*cx.me);

@@ -18,9 +18,9 @@ use crate::time::Instant;
 pub(super) const MIN_RETENTION: Duration = Duration::from_secs(10);
 /// The memory limit for expired entries, unless a memory budget lowers it.
 const MAX_BYTES: usize = 4 << 20;
-/// How often to check whether all members have caught up while expired entries are being purged. `WAIT_INTERVAL` is
-/// used instead while the purge is waiting for a member.
+/// How often to check whether all members have caught up while expired entries are being purged.
 const PURGE_INTERVAL: Duration = Duration::from_millis(250);
+/// How often to check whether all members have caught up while the purge is waiting for a member.
 const WAIT_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]

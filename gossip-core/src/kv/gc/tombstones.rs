@@ -46,8 +46,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Returns how long a tombstone has been waiting for other members beyond its TTL, or `None` if it can be
-    /// removed.
+    /// Returns the time by which a tombstone has outlived `kv.tombstone_ttl` while waiting for other members to see it,
+    /// or `None` if it can be removed.
     fn overdue(&self, cx: &Cx<'_, P>, item: &Item) -> Option<Duration> {
         let ttl = cx.config.kv.tombstone_ttl;
         let age = age(item, cx.now)?;

@@ -34,7 +34,7 @@ impl Encodings {
         self.0.iter_mut().find(|encoding| encoding.dot == *dot)
     }
 
-    /// Caches an encoding. If no member has requested it yet, it never evicts an encoding that is being downloaded.
+    /// Caches an encoding. An encoding that no member has requested yet never evicts one that is being downloaded.
     pub(super) fn insert(&mut self, new: Encoding, budget: &Budget) {
         let may_go = |encoding: &Encoding| new.is_in_transfer || !encoding.is_in_transfer;
         self.0.retain(|encoding| encoding.dot != new.dot || !may_go(encoding));

@@ -24,27 +24,28 @@ use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
 use crate::wire::kv::{Fetch, Part};
 
-/// The initial and maximum number of parts in flight. Including headers, the initial window is about the size of TCP's
-/// (RFC 6928).
+/// The initial number of parts in flight. Including headers, this is about the size of TCP's initial window (RFC 6928).
 const INITIAL_WINDOW: usize = 32;
+/// Maximum number of parts in flight, before scaling for the round-trip time.
 const MAX_WINDOW: usize = 256;
 /// The round-trip time, in milliseconds, that `MAX_WINDOW` is sized for. To maintain throughput on paths with a longer
 /// round-trip time, the maximum window grows in proportion, by a factor of up to `MAX_STRETCH`.
 const SHORT_PATH_MILLIS: usize = 32;
-/// The largest factor by which the window is scaled on long paths. Builds for small devices do not scale the window.
+/// The largest factor by which the maximum window is scaled on high-latency paths. Builds for small devices do not
+/// scale the window.
 const MAX_STRETCH: usize = if cfg!(feature = "fast") { 8 } else { 1 };
-/// Number of unanswered retries after which the downloads from a member are abandoned. The timeout doubles up to
-/// `MAX_DOUBLINGS` times.
+/// Number of unanswered retries after which the downloads from a member are abandoned.
 const MAX_RETRIES: u32 = 6;
+/// Maximum number of times that the retry timeout doubles.
 const MAX_DOUBLINGS: u32 = 4;
 /// Maximum number of keys queued for download. Further announcements are ignored, and anti-entropy finds those keys
 /// again later.
 const MAX_WAITING: usize = 64;
 /// Maximum size in bytes of a key's metadata.
 const MAX_METADATA: usize = 1 << 16;
-/// With a memory budget, the size of a downloaded key is limited to the store's capacity divided by this number. The
-/// limit always allows for one maximum-size value. The size includes the key's ledgers, which hold the counter totals
-/// of retired writers.
+/// With a memory budget, a downloaded key may take up at most the store's budget divided by this number, or the size of
+/// one maximum-size value if that is larger. A key's size includes its ledgers, which hold the counter totals of
+/// retired writers.
 const LEDGER_SHARE: usize = 4;
 
 /// The active and queued downloads.
@@ -76,9 +77,9 @@ struct Download<P> {
     wanted: AnnouncedKey<P>,
     bytes: Vec<u8>,
     has: Vec<bool>,
-    /// Number of parts requested so far, in order from the first part. `missing` counts the requested parts that have
-    /// not arrived.
+    /// Number of parts requested so far, in order from the first part.
     asked: usize,
+    /// Number of requested parts that have not arrived.
     missing: usize,
     request: Request,
     /// When the missing parts are considered lost.
@@ -226,8 +227,8 @@ impl<P: Peer> KvState<P> {
         let lacks_bytes = !self.has_capacity_for_remote(cx.budget, part.total);
         let is_full = lacks_bytes || self.store.size().keys >= cx.config.kv.max_entries;
         let rejections = &self.downloads.rejections;
-        // If the list of rejections is full, also skip any key that is too large. Its rejection could not be recorded,
-        // so it would be downloaded over and over.
+        // If the list of rejections is full, also skip any key that does not fit in the memory budget. Its rejection
+        // could not be recorded, so it would be downloaded over and over.
         !needs_names
             && (rejections.holds(cx.now, part.sum, is_full) || lacks_bytes && rejections.is_full(cx.now, cx.budget))
     }

@@ -31,7 +31,7 @@ const MAX_FETCHES: usize = 256;
 #[derive(Debug)]
 pub(in crate::kv) struct Uploads<P> {
     /// The requests in order of arrival. Each is served completely before the next, so that its requester can start
-    /// serving the key to other members sooner. A packet is queued only for the first request.
+    /// serving the key to other members sooner. Only the oldest request has a packet in the send queue.
     fetches: VecDeque<(Target<P>, Fetch)>,
     pub(in crate::kv) encodings: Encodings,
 }
@@ -162,8 +162,8 @@ fn nothing(writer: Identity, counter: u64) -> Part<'static> {
     Part { writer, counter, expires: None, total: 0, sum: 0, number: 0, bytes: &[] }
 }
 
-/// Returns one sibling (concurrent value) of a key larger than `LONG`, so that a member can download only the siblings
-/// that it is missing.
+/// If a key is larger than `LONG`, returns only the sibling (concurrent value) written by `head`, so that a member can
+/// download only the siblings that it is missing.
 pub(in crate::kv) fn sibling(item: &Item, head: &Dot<Identity>) -> Option<Item> {
     (item.size() > LONG).then(|| item.alone(head)).flatten()
 }

@@ -1,6 +1,6 @@
 //! Ephemeral keys, which last for one *run* of their owner's process, from start to stop.
 //!
-//! An ephemeral key is written with the lifetime [`THIS_RUN`]. The owner deletes it when leaving the cluster or,
+//! An ephemeral key is written with the lifetime [`THIS_RUN`]. The owner deletes the key when leaving the cluster or,
 //! failing that, after restarting. While the owner is not alive, other members drop their copies and mark the writes as
 //! *in doubt*, so that they accept the key if it arrives again.
 //!
@@ -72,7 +72,8 @@ pub(in crate::kv) fn keep_last_run(merged: &mut Item, sides: [&Item; 2]) {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Whether this node dropped an ephemeral key because its owner was not alive, and the owner has not returned.
+    /// Whether `item` is an ephemeral key that this node dropped because its owner was not alive, and the owner has not
+    /// returned.
     pub(in crate::kv) fn is_of_ended_run(&self, cx: &Cx<'_, P>, key: &Key, item: &Item) -> bool {
         ends_with_run(item, cx.now)
             && key.owner().is_some_and(|owner| !is_alive(cx, owner))

@@ -38,7 +38,7 @@ pub(in crate::kv) struct OwnKeys {
     born: u64,
     /// The current second, and the number of signatures verified in it.
     checks: (u64, u32),
-    /// This node's keys that other members have changed, with the values to restore.
+    /// The keys that this node owns and that other members have changed, with the values to restore.
     lost: VecDeque<(Key, Item)>,
     /// The keys that this node owns and may need to sign again, because they may be unsigned or written before a
     /// restart. The list holds no values: `next_inherited` looks up each value when it checks the key.
@@ -48,10 +48,11 @@ pub(in crate::kv) struct OwnKeys {
     /// When to scan for other members' unsigned keys, or `None` if none remain. No timer is set for the scan, because
     /// it can wait until the node's next timeout.
     review_at: Option<Instant>,
-    /// When the next key is due to be rewritten. `left` is the number of rewrites still allowed before the rate limit
-    /// resets at `next`.
+    /// When the next key is due to be rewritten.
     due: Instant,
+    /// The number of rewrites still allowed before the rate limit resets.
     left: u32,
+    /// When the rate limit on rewrites resets.
     next: Instant,
 }
 

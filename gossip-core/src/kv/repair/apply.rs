@@ -68,7 +68,8 @@ impl<P: Peer> KvState<P> {
             // Expire keys before each entry: both the fast and the general path assume that expired keys have been
             // removed, and the previous entry may already have expired when it arrived.
             self.expire(cx);
-            // Consecutive plain values are marked as seen in a single range.
+            // The fast path does not mark its write as seen, so that consecutive plain values can be marked later as a
+            // single range.
             if were_all_readable && rejected.is_empty() && self.try_short_path(cx, &entry, first_unmarked) {
                 continue;
             }
@@ -79,7 +80,8 @@ impl<P: Peer> KvState<P> {
             }
             match self.read_unseen_entry(cx, &entry) {
                 Ok(None) => (),
-                // A malformed entry could contain any later write in the range, so none of those is marked as seen.
+                // A malformed entry could contain any later write in the range, so the rest of the range is not marked
+                // as seen.
                 Err(EntryError::Malformed) => were_all_readable = false,
                 Err(EntryError::MissingBase(counters)) => {
                     depends_on_missing_writes = true;

@@ -1,8 +1,8 @@
 //! Backoff for anti-entropy that cannot succeed, for example because a member's limits are too low for some keys.
 //!
-//! The fingerprint of such a member differs permanently. If repeated requests change neither store, the difference is a
-//! *stalemate*, and further requests back off exponentially. Any change to either store resets the backoff, so new
-//! writes and freed capacity take effect immediately.
+//! The fingerprint of such a member never matches those of the other members. If repeated requests change neither
+//! store, the difference is a *stalemate*, and further requests back off exponentially. Any change to either store
+//! resets the backoff, so new writes and freed capacity take effect immediately.
 
 use core::time::Duration;
 
@@ -15,9 +15,11 @@ use crate::time::Instant;
 /// Anti-entropy starts to back off once this many attempts have failed to repair a difference and `STALEMATE_TIME` has
 /// elapsed. Until then, packet loss could explain why the difference persists.
 const STALEMATE_ATTEMPTS: u32 = 8;
+/// How long a difference must persist before anti-entropy starts to back off.
 const STALEMATE_TIME: Duration = Duration::from_secs(10);
-/// The initial backoff for a difference that anti-entropy cannot repair. It doubles up to `MAX_DOUBLINGS` times.
+/// The initial backoff for a difference that anti-entropy cannot repair.
 const FIRST_INTERVAL: Duration = Duration::from_secs(4);
+/// Maximum number of times that the backoff doubles. A node with a memory budget allows twice as many doublings.
 const MAX_DOUBLINGS: u32 = 4;
 /// Maximum number of differing fingerprints that are tracked.
 const MAX_DIFFERENCES: usize = 256;
@@ -36,8 +38,7 @@ struct Difference {
     next_try: Instant,
 }
 
-/// The anti-entropy backoff state of each mismatched fingerprint reported by other members since the local store last
-/// changed.
+/// Tracks a backoff for each differing fingerprint that other members have reported since the local store last changed.
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Stalemates {
     own_fingerprints: (u64, u64),

@@ -3,8 +3,8 @@
 //! Equal fingerprints prove this immediately, but are rare under continuous writes. If they differ, the source sends
 //! its causal context (the set of writes it has seen), and this node waits until it has seen those writes too.
 //!
-//! A node that started with old state may then still hold a value that one of those writes superseded, so it also runs
-//! a key-by-key comparison.
+//! Even after it has seen those writes, a node that started with old state may hold a value that one of them
+//! superseded, so it also runs a key-by-key comparison.
 
 use alloc::boxed::Box;
 
@@ -59,8 +59,8 @@ pub(in crate::kv) struct CatchingUp<P> {
     pub(in crate::kv) track: Track<P>,
     source: Identity,
     has_answered: bool,
-    /// Whether `source`, the member to catch up with, is itself still joining. `None` until its first fingerprint
-    /// arrives, which carries this information.
+    /// Whether `source`, the member to catch up with, is itself still joining. This is `None` until the source's first
+    /// fingerprint arrives, because the joining marker is sent along with the fingerprint.
     is_joining: Option<bool>,
     coverage: Coverage,
     entries: Entries,

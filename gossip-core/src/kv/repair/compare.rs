@@ -83,7 +83,7 @@ impl Intent {
 #[derive(Debug)]
 pub(in crate::kv) struct Comparison<P> {
     pub(in crate::kv) running: Option<Box<Running<P>>>,
-    /// Whether a comparison found entries that only this node has, which may be stale. `Node::catch_up` clears this
+    /// Whether a comparison found entries that only this node has, which may be stale. The catch-up logic clears this
     /// flag before each comparison, and uses it to decide whether to compare again.
     pub(in crate::kv) has_found_own: bool,
     /// A comparison requested by the application, which starts once no other comparison is running.
@@ -291,8 +291,8 @@ impl<P: Peer> KvState<P> {
                 self.adopt_expiry(cx, &key, &item);
             }
 
-            // Send the merged state back. The peer reports which of this node's writes are superseded only after it
-            // sees that this node has merged the peer's state.
+            // Send the merged state back, because the peer reports which of this node's writes are superseded only
+            // after it sees that this node has merged the peer's state.
             let is_taken = !states.wants_answer && outcome == JoinOutcome::Changed && !item.is_deletion();
             if is_taken && !self.store.dots(&key).iter().all(|dot| item.covers(dot)) {
                 offered_again.extend(self.store.index().slot(key.as_ref()));

@@ -8,7 +8,8 @@ use crate::identity::Identity;
 use crate::kv::data::context::{Context, missing};
 use crate::wire::kv::ContextPage;
 
-/// Maximum number of counter ranges awaited per writer. A writer that was killed may leave gaps between its writes.
+/// Maximum number of counter ranges awaited per writer. There can be several, because a writer that was killed may
+/// leave gaps in its counters.
 const MAX_RUNS: usize = 8;
 
 /// How much of the other member's causal context (a sorted list of writers) has been received.

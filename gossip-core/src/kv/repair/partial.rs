@@ -22,16 +22,19 @@ use crate::time::Instant;
 
 /// Maximum number of writers whose rejected writes are remembered.
 const MAX_WRITERS: usize = 8;
-/// If no member has resent a rejected write for this long, the write may have been lost permanently.
+/// If no member has resent a rejected write for this long, the write may have been lost permanently, so the record of
+/// its rejection may be cleared.
 const MAX_SILENCE: Duration = Duration::from_secs(3600);
-/// The minimum interval between requests for the reserved keys that tasks and the committee depend on. Each request
-/// covers the keys of up to `MEMBERS_PER_REQUEST` members.
+/// The minimum interval between requests for the reserved keys that tasks and the committee depend on.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of members whose reserved keys one request covers.
 const MEMBERS_PER_REQUEST: usize = 16;
 /// The minimum interval between key-by-key comparisons, which are expensive because they transfer the rejected keys
-/// again. The interval grows with the number of missing writes.
+/// again.
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(120);
+/// The time added to the interval between comparisons for each missing write.
 const INTERVAL_PER_WRITE: Duration = Duration::from_millis(250);
+/// The maximum interval between comparisons.
 const MAX_COMPARISON_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 
 #[derive(Debug, Default)]

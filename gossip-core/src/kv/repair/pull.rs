@@ -27,8 +27,8 @@ pub(in crate::kv) const MAX_DOUBLINGS: u32 = 2;
 const MAX_PAGES: u8 = 8;
 /// Maximum number of times that the response timeout doubles.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 2;
-/// If an anti-entropy response contains this many ranges of new writes, this node also queries another member, which
-/// may have further writes or may be missing the new ones.
+/// If an anti-entropy response contains this many ranges of new writes, this node also queries a second member, because
+/// that member may have further writes or may be missing the new ones.
 const MANY_UPDATES: u32 = 2;
 /// Size in bytes above which a context is considered large, because it does not fit in a datagram.
 const LARGE_CONTEXT: usize = 1536;
@@ -92,8 +92,8 @@ struct OpenRequest<P> {
     /// When the response is considered complete or lost.
     until: Instant,
     is_answered: bool,
-    /// Whether the queried member is known to have writes that this node is missing. If not, it may have nothing to
-    /// send.
+    /// Whether the queried member is known to have writes that this node is missing. If this is false, the member may
+    /// have nothing to send.
     expects_writes: bool,
     /// Number of ranges in the response that contained new writes.
     new_ranges: u32,
@@ -464,7 +464,8 @@ impl<P: Peer> KvState<P> {
     /// Handles a context page from another member.
     ///
     /// If this node has queried that member, any writes will arrive right after the page, so the response timeout is
-    /// shortened by removing its backoff. With backoff, the timeout can reach a minute after a period of high latency.
+    /// shortened by removing its backoff. This matters because, with backoff, the timeout can reach a minute after a
+    /// period of high latency.
     pub(in crate::kv) fn record_page(&mut self, cx: &Cx<'_, P>, from: &P) {
         let until = cx.now + packet_timeout(cx, from);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) {
@@ -480,7 +481,7 @@ impl<P: Peer> KvState<P> {
             return;
         }
         // After an overload, the response timeout can be several seconds. Do not wait that long for an outstanding
-        // request whose target may have nothing to send.
+        // request if the queried member may have nothing to send.
         let may_come = |open: &OpenRequest<P>| {
             open.is_answered || open.expects_writes || cx.now < self.pull.last + response_timeout(cx, &open.with) * 2
         };

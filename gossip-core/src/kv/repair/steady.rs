@@ -10,8 +10,9 @@ use crate::time::Instant;
 
 /// A period of continuous writes ends once no write has been pushed for this long.
 const QUIET_TIME: Duration = Duration::from_secs(1);
-/// Under continuous writes, each byte of a request delays the next request by this much, up to `MAX_PAUSE` in total.
+/// Under continuous writes, each byte of a request delays the next request by this much.
 const PAUSE_PER_BYTE: Duration = Duration::from_millis(2);
+/// The maximum total delay before the next request.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]

@@ -1,5 +1,5 @@
-//! Tracks a long anti-entropy response while it arrives over a stream. No other member is queried during that time,
-//! because it would send the same writes.
+//! Tracks a long anti-entropy response while it arrives over a stream. This node sends no other requests during that
+//! time, because other members would respond with the same writes.
 //!
 //! The response starts with an empty frame, which arrives quickly even on a low-bandwidth link. Its last frame either
 //! indicates that more writes remain or carries the sender's fingerprint. Tracking also stops if nothing arrives within

@@ -23,11 +23,13 @@ use crate::time::Instant;
 use crate::wire::kv::{ContextPage, Entry, Previous, Seen, State};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Maximum number of datagrams in the response to one page of an anti-entropy request. `FRAMES_PER_PAGE` is the
-/// corresponding limit for a response over a stream, whose first frame is empty (see [`super::streamed_response`]).
+/// Maximum number of datagrams in the response to one page of an anti-entropy request.
 pub(in crate::kv) const PACKETS_PER_PAGE: u8 = 12;
+/// Maximum number of frames in the response to one page if it is sent over a stream. This includes the empty first
+/// frame (see [`super::streamed_response`]).
 const FRAMES_PER_PAGE: u8 = 5;
-/// A difference of at most this many versions counts as small. Roughly this many fit in the datagrams of one response.
+/// A difference of at most this many writes counts as small. Roughly this many writes fit in the datagrams of one
+/// response.
 const MANY_VERSIONS: u64 = 64;
 /// Maximum number of bytes per writer for listing the writes seen after the first gap in its counters.
 pub(in crate::kv) const MAX_GAP_BYTES: usize = 96;
@@ -52,8 +54,8 @@ pub(crate) struct DeltaIntent {
 
 /// Reorders the ranges so that the response starts with the newest writes of the first range.
 ///
-/// Otherwise, a member that rejects the oldest writes would be sent the same writes in every response. The number of
-/// writes moved to the front is random, and each order of magnitude is equally likely.
+/// Without this reordering, a member that rejects the oldest writes would be sent the same writes in every response.
+/// The number of writes moved to the front is random, and each order of magnitude is equally likely.
 fn start_with_newest<P>(cx: &mut Cx<'_, P>, ranges: &mut SmallVec<[Range; 2]>) {
     let (writer, first, last) = ranges[0];
     let Some(magnitudes) = (last - first).checked_ilog2() else { return };
@@ -126,8 +128,8 @@ impl<P: Peer> KvState<P> {
         self.withdraw_answers(from.addr, Span { after: page.after, through: end });
         let mut ranges: SmallVec<[Range; 2]> = SmallVec::new();
         let size = |runs: &[(u64, u64)]| runs.iter().fold(0_u64, |sum, run| sum.saturating_add(run.1 - run.0 + 1));
-        // `lacking` counts the writes that this node is missing. `lacks` holds the first and last writer, in sort
-        // order, that has such writes.
+        // `lacking` counts the writes that this node is missing. `lacks` holds the first and last of their writers, in
+        // sort order.
         let (mut lacking, mut lacks, mut more) = (0_u64, None, false);
         let mut lack = |writer: Identity, runs: &[(u64, u64)]| {
             if !runs.is_empty() {
@@ -286,8 +288,8 @@ impl<P: Peer> KvState<P> {
         let stream = row.and_then(|row| cx.table.stream(row));
         if is_opening && stream.is_some_and(|stream| stream.in_pieces_at == Some(cx.now)) {
             // Without a connection, frames would be split into datagrams and overflow a low-bandwidth link, so send the
-            // response as ordinary datagrams. This short frame prompts the member to connect in time for the next
-            // response.
+            // response as ordinary datagrams. Still send one short frame with the fingerprint, which prompts the member
+            // to connect in time for the next response.
             self.piggyback_on_probe(cx, packet);
             intent.packets = PACKETS_PER_PAGE;
             return self.intents.push(cx.stats, Target { lane: Lane::Datagram, ..to.clone() }, Intent::Delta(intent));

@@ -25,8 +25,9 @@ use crate::protocol::Cx;
 /// The interval at which a full ledger (the compacted counter totals of retired writers) is rewritten. The rewrite is
 /// needed because a ledger records its own age, which only advances when it is rewritten.
 const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-/// Each member adds a random delay before rewriting a full ledger, so that members rarely do so concurrently. The
-/// maximum delay is this duration times the number of live members. Concurrent ledgers are merged after this duration.
+/// The maximum random delay before a full ledger is rewritten is this duration times the number of live members. The
+/// delay makes concurrent rewrites rare. This duration is also how long a member waits before merging concurrently
+/// written ledgers.
 const TURN_PER_MEMBER: Duration = Duration::from_secs(10);
 /// Maximum number of writers whose keys are examined in one scan.
 const MAX_SCANNED: usize = 64;
@@ -40,7 +41,7 @@ fn max_value<P>(cx: &Cx<'_, P>) -> usize {
 /// Whether a key is close to exceeding `kv.max_value`.
 ///
 /// Until the key is first compacted into a ledger, its size includes the records of where each writer began counting,
-/// because members running older versions count those too.
+/// because members running older versions count those records towards the limit.
 fn is_near_size_limit<P>(cx: &Cx<'_, P>, tracked: &TrackedKey) -> bool {
     let uncounted = if tracked.ledger_bytes > 0 { tracked.start_bytes } else { 0 };
     tracked.value_bytes - uncounted > max_value(cx) / 4 * 3

@@ -74,17 +74,19 @@ pub struct Writers {
 #[cfg_attr(not(feature = "values"), expect(dead_code, reason = "there are no counters"))]
 #[derive(Debug)]
 struct TrackedKey {
-    /// The revision of the key's ledgers, which hold the totals of retired writers. `since` is when this node first saw
-    /// that revision.
+    /// The revision of the key's ledgers, which hold the totals of retired writers.
     revision: u64,
+    /// When this node first saw `revision`.
     since: Instant,
     ledger_bytes: usize,
     /// The size of the key's content, excluding the totals of retired writers. Members running older versions count all
     /// of this size towards `kv.max_value`.
     value_bytes: usize,
-    /// The size of the counters' start records, which mark where each writer began counting. Like `reserve_bytes`, it
-    /// is included in `value_bytes`, but this node does not count it towards the limit.
+    /// The size of the counters' start records, which mark where each writer began counting. This size is included in
+    /// `value_bytes`, but this node does not count it towards the limit.
     start_bytes: usize,
+    /// The number of bytes by which the key may exceed `kv.max_value` until its first ledger is written. These bytes
+    /// are also included in `value_bytes`.
     reserve_bytes: usize,
     /// Whether the key has anything to compact: per-writer totals that are not in a ledger yet, or concurrently written
     /// ledgers that need merging.

@@ -1,7 +1,7 @@
 //! Retirement records, which hold the part of the causal context that members no longer exchange during anti-entropy.
 //!
-//! A record lists the counter ranges of departed writers whose writes no key references any more. It therefore tells a
-//! member that these writes are obsolete, like a delta without entries. Each record is the value of an internal key, so
+//! A record lists the counter ranges of departed writers whose writes no key references any more. Like a delta without
+//! entries, it therefore tells a member that these writes are obsolete. Each record is the value of an internal key, so
 //! it is replicated, persisted and expired like any other key. Its format is:
 //!
 //! ```text

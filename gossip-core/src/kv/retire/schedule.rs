@@ -23,7 +23,7 @@ const QUERY_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of probe intervals between samples of the latest retirement record's number (see `sample_records`). This
 /// leaves a member more than enough time to catch up between samples.
 const SAMPLE_PROBES: u32 = 600;
-/// Selects the members that check for older software versions ahead of time, before any key needs compacting.
+/// The threshold that selects which members check for older software versions before any key needs compacting.
 ///
 /// Each member adds a random delay to its retirement checks, and is selected if that delay is below this many
 /// milliseconds. In a large cluster, about eight members are selected.
@@ -129,7 +129,7 @@ impl<P: Peer> KvState<P> {
         if is_sample_due {
             self.sample_records(cx);
         }
-        // Stagger the checks so that about one member per second runs one, which avoids duplicate work. The interval
+        // Stagger the checks so that the cluster runs about one per second, which avoids duplicate work. The interval
         // also grows with the number of writers, because more writers make a check more expensive.
         let turn = (u64::from(self.salts.first) * cx.table.live().len() as u64) >> 6;
         self.retirement.check_at = cx.now + Duration::from_millis(500 + turn + self.context.writers() as u64 / 16);
@@ -186,7 +186,8 @@ impl<P: Peer> KvState<P> {
             }
             needed = needed.saturating_sub(1);
             if !builder.is_full(max_len) {
-                // A writer with many gaps may span several records.
+                // Skip the ranges that are already retired. A writer with many gaps in its counters may need several
+                // records, so an earlier record may list some of its ranges.
                 let retired = self.context.records.runs(writer);
                 let open = runs.iter().filter(|run| !retired.of(&writer).contains(run));
                 open.for_each(|run| builder.add(writer, *run, max_len));
@@ -223,8 +224,9 @@ impl<P: Peer> KvMut<'_, P> {
     pub(crate) fn retire_writers(&mut self) {
         let expects_members = self.state.is_joining || self.membership.absent_members() > 0;
         let misses_members = expects_members && self.cx.now < self.state.retirement.started_at + RESTART_TIME;
-        // Wait for the missing members, because they may run an older version. A node that has reached its limit on
-        // writers does not wait, since retirement records do not harm older members.
+        // Shortly after starting, wait for members that this node has not reached yet, because they may run an older
+        // version. A node that has joined and is at its limit on writers does not wait, since retirement records do not
+        // harm older members.
         let may_wait = self.state.is_joining || self.state.context.writers() < writer_slots(&self.cx);
         if self.check_running().is_err() || misses_members && may_wait {
             return self.state.retirement.version_check.cancel();
