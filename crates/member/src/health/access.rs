@@ -26,7 +26,7 @@ fn failure(status: &AccessStatus) -> Option<Problem> {
         let message = "this member was refused, and has not received the current key with its new invite yet";
         (message.into(), "check that it can reach a member that has the latest access change")
     } else if status.has_rival {
-        let message = "two changes of access were made at once, so the cluster is split";
+        let message = "two access changes were made concurrently, so the cluster is split";
         (message.into(), "`gossip rotate --admin FILE` here merges them")
     } else if status.number.is_none() {
         let next = "check that a contact is running with an invite from the same admin; if all data directories were \

@@ -144,7 +144,7 @@ pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
             Kind::CommitteeReadOnly,
             "the committee cannot decide: this agent does not reach a majority of its members".into(),
             "`gossip committee` shows who is missing; locks, votes and agreed keys wait until they are back. If they \
-             are gone for good, `gossip snapshot restore` makes a new committee",
+             are gone permanently, `gossip snapshot restore` makes a new committee",
         ),
         Trouble::LogDamaged { .. } => {
             (Kind::CommitteeLog, text(), "check the disk; a majority of the other members gives this one a new seat")

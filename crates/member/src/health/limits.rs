@@ -59,7 +59,7 @@ pub(crate) fn of_tasks(usage: gossip_tasks::Usage) -> Vec<Limit> {
 
 #[cfg(feature = "committee")]
 pub(crate) fn of_registry(registry: &gossip_committee::registry::Registry) -> Vec<Limit> {
-    let delete = "`gossip list --agreed` shows the keys, and `gossip delete --agreed KEY` makes room at once";
+    let delete = "`gossip list --agreed` shows the keys, and `gossip delete --agreed KEY` frees space immediately";
     vec![
         Limit::new("agreed_keys", "agreed keys", registry.keys.usage())
             .with_effect("new agreed keys are refused, and tasks with --once do not start")

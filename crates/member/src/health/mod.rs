@@ -246,7 +246,7 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
         );
     }
     if let gossip_tasks::Trouble::NoWorker { tasks, .. } = trouble {
-        let message = "tasks wait that no live worker can take";
+        let message = "tasks are queued that no live worker can run";
         let next = "`gossip tasks` says what they need: start such a worker, or cancel them";
         return Problem::warning(Kind::NoWorker, since, message, next).with_extent(*tasks);
     }
@@ -262,7 +262,7 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
     // A member that has been forgotten can no longer be removed with `force-leave`.
     let next = if node.hears_all() {
         "start the missing members, or cancel the tasks, which `gossip tasks` lists; only if those members are gone \
-         for good, let a new one join: that starts the tasks here, even if they have run there"
+         permanently, let a new one join: that starts the tasks here, even if they have run there"
     } else {
         "start the missing members; for one that will not come back, run `gossip force-leave NAME`"
     };

@@ -70,7 +70,7 @@ fn retirement<P: Peer>(node: &Node<P>, now: Instant) -> impl Iterator<Item = Pro
                 "writers that are gone are not retired, because {} has version 0.1.3 or older{effect}",
                 names(node, &[member])
             ),
-            "upgrade it; if it is gone for good, run `gossip force-leave NAME` and wait ten minutes",
+            "upgrade it; if it is gone permanently, run `gossip force-leave NAME` and wait ten minutes",
         )
     });
     let horizon = writers.missed_horizon_at.filter(|at| now < *at + HORIZON_REPORT_TTL).map(|at| {
@@ -94,7 +94,7 @@ fn minority<P: Peer>(node: &Node<P>) -> Option<Problem> {
             Kind::Minority,
             None,
             format!("this agent is in a minority, with {heard} of {known} members, so it may be cut off"),
-            "start the others, or repair the network; if they are gone for good, run `gossip force-leave --all-down`",
+            "start the others, or repair the network; if they are gone permanently, run `gossip force-leave --all-down`",
         )
         .with_extent(known - heard)
     })
