@@ -14,7 +14,7 @@ use crate::wire::message::Message;
 
 /// Size of every part except the last.
 const PART_BYTES: usize = 900;
-/// Number of parts between progress reports. Released versions buffer twice as many out-of-order parts.
+/// Number of parts between progress reports. Versions up to 0.1.4 buffer twice as many out-of-order parts.
 const WINDOW: u64 = 16;
 /// Number of parts in one frame.
 const PARTS_PER_FRAME: usize = 64;

@@ -2,7 +2,7 @@
 //!
 //! The new committee's heights start far above all earlier ones. Its fencing tokens are therefore higher, and the
 //! height that it publishes tells every former seat that its own committee was replaced. Neither needs a new field, so
-//! released versions can follow it.
+//! versions up to 0.1.2 can follow it.
 
 use std::time::Duration;
 

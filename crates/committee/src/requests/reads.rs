@@ -121,7 +121,7 @@ impl<M: Machine> Committee<M> {
 
     /// Responds to a reader. Every vote sent so far is already in the log, so the response need not wait for a write.
     pub(crate) fn send_bound(&mut self, to: NodeId, query: QueryId) {
-        // Released versions would treat any response to a roll call as the ability to vote.
+        // Versions up to 0.1.3 would treat any response to a roll call as the ability to vote.
         if self.log.stall.has_failed() && is_roll_call(query) && !self.voter.is_retiring() {
             return;
         }

@@ -38,7 +38,7 @@ pub(super) fn floor_key() -> String {
     format!("{PERMITS}floor")
 }
 
-/// Formats the hash like a task's origin, so that released versions also treat the key as internal.
+/// Formats the hash like a task's origin, so that versions up to 0.1.3 also treat the key as internal.
 pub(super) fn idempotency_key(hash: u128) -> String {
     format!("{PERMITS}{:08x}.{}.key", hash >> 96, hash as u64)
 }
