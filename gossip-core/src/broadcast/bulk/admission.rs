@@ -23,7 +23,7 @@ pub(super) struct ManifestContext {
     pub(super) upstream: Option<(LinkSlot, MemberIndex, Path)>,
     /// Whether topic filtering is active, in which case the neighbour may not have the payload.
     pub(super) is_filtered: bool,
-    /// Whether the message rate is high.
+    /// Whether the message rate is high, in which case even small payloads may be streamed.
     pub(super) is_busy: bool,
     /// When the message was published.
     pub(super) published_at: Instant,
@@ -48,8 +48,8 @@ impl<P: Peer> Bulk<P> {
         // The largest accepted payload is half the size of the store. Publishers apply the same limit.
         let max = cx.config.broadcast.bulk_bytes / 2;
         if self.bodies.get(short).is_some_and(|other| other.is_confirmed && other.message.id != message.id) {
-            // Hash collision: another message's payload is stored under this short id. It is safe to evict, because all
-            // downstream members already have it.
+            // Hash collision: another message's payload is stored under this short id. That payload is safe to evict,
+            // because all downstream members already have it.
             self.forget(short);
         }
         let is_free = !self.knows(short);

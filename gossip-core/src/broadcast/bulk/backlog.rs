@@ -24,8 +24,8 @@ pub(super) struct Deferred {
     pub(super) supplier: Option<LinkSlot>,
 }
 
-/// The sort key, as `(is stale, arrival order)`. Stale payloads come last, because they may no longer be available
-/// anywhere.
+/// The sort key, as `(is stale, arrival order)`. A payload is *stale* if it is old, or its download has stalled. Stale
+/// payloads come last, because they may no longer be available anywhere.
 type QueueKey = (bool, u64);
 
 #[derive(Debug, Default)]

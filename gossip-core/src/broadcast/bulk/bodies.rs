@@ -10,8 +10,9 @@ use super::partners::PartnerSlot;
 use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 
-/// Maximum number of stored payloads. At most `MAX_OWN` of them may be published by this node.
+/// Maximum number of stored payloads.
 const MAX_BODIES: usize = 8192;
+/// Maximum number of stored payloads that this node published.
 const MAX_OWN: usize = 4096;
 
 #[derive(Debug, Default)]
@@ -28,8 +29,9 @@ pub(super) struct BodyStore {
     cached: [BTreeSet<(u64, ShortId)>; 2],
     /// Number of payloads being streamed from neighbours.
     ordered: usize,
-    /// Total size of all payloads. `own_bytes` counts those published by this node.
+    /// Total size of all payloads, in bytes.
     bytes: usize,
+    /// Total size of the payloads that this node published, in bytes.
     own_bytes: usize,
 }
 

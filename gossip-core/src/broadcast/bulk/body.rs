@@ -15,7 +15,8 @@ use crate::time::Instant;
 use crate::wire::ClusterKey;
 use crate::wire::bulk::Manifest;
 
-/// Minimum number of parts that the publisher offers to a partner at a time while super-seeding.
+/// Minimum number of parts in one offer during *super-seeding*, the initial phase in which the publisher offers each
+/// part to a single partner.
 pub(super) const BLOCK: u32 = 32;
 
 #[derive(Debug)]
@@ -63,8 +64,8 @@ pub(super) struct Body {
     /// Whether any member may request any part. The publisher first offers each part to a single partner
     /// (super-seeding), and sets this flag when that phase ends, normally because every part has been requested.
     pub(super) open: bool,
-    /// When the payload was added. The publisher measures its super-seeding timeout from this time, and resets it
-    /// whenever a part is requested for the first time, until all parts have been offered.
+    /// When the payload was added to the store. On the publisher, this is also the start of the super-seeding timeout.
+    /// Until all parts have been offered, the first request for each part restarts that timeout.
     pub(super) since: Instant,
     /// When a member last requested the payload, or when a part of the payload last arrived.
     pub(super) touched: Instant,
@@ -77,10 +78,12 @@ pub(super) struct Body {
     pub(super) answered: u32,
     /// Whether the origin has reported that it evicted the payload.
     pub(super) is_evicted_by_origin: bool,
-    /// Members that sent corrupt parts. After the first checksum failure, all parts are requested from a single partner
-    /// to identify the culprit.
+    /// Members that are known to have sent corrupt parts.
     pub(super) corrupt_sources: SmallVec<[MemberIndex; 0]>,
+    /// Whether the payload has failed its checksum. From then on, all parts are requested from a single partner, so
+    /// that another failure identifies the culprit.
     pub(super) is_corrupt: bool,
+    /// The only partner that may supply parts after a checksum failure, and when it was chosen.
     pub(super) sole_source: Option<(PartnerSlot, Instant)>,
 }
 
@@ -305,6 +308,5 @@ impl Body {
     }
 }
 
-/// Number of candidate parts that are compared when choosing which one to request. The part that the fewest partners
-/// have wins.
+/// Number of candidate parts that are compared when choosing the rarest one to request.
 const RAREST_SAMPLE: usize = 8;

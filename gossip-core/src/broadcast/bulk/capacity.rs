@@ -26,7 +26,7 @@ const REMINDER_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) const MAX_FETCHING: usize = 256;
 /// How long a cached payload must go unrequested before it may be evicted, in multiples of [`base_timeout`].
 const CACHED_IDLE_TIMEOUTS: u32 = 4;
-/// Replaces [`CACHED_IDLE_TIMEOUTS`] for a payload that a neighbour has not confirmed yet.
+/// Used instead of [`CACHED_IDLE_TIMEOUTS`] for a payload that a neighbour has not confirmed yet.
 const UNCONFIRMED_IDLE_TIMEOUTS: u32 = 20;
 /// Suggested retry delay when publishing is blocked until other members confirm that they have earlier payloads.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
@@ -64,7 +64,7 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Returns the oldest payload that this node published, if it can be evicted. A payload is retained briefly even
-    /// after it has been confirmed, because a member that is changing parents in the tree may still need it.
+    /// after it has been confirmed, because a member that is switching to a new parent in the tree may still need it.
     fn unused_own(&self, cx: &Cx<'_, P>) -> Option<ShortId> {
         let (short, body) = self.bodies.oldest_own()?;
         let is_confirmed = body.is_confirmed && !self.confirmers.is_unconfirmed(body.rank, short);
@@ -196,7 +196,8 @@ impl<P: Peer> Bulk<P> {
     /// Frees space for publishing by moving downloads to the backlog if their origin has departed and no member has
     /// offered their parts for a long time.
     ///
-    /// They would otherwise cycle between the backlog and the store, keeping the store full until they time out.
+    /// Such downloads would otherwise cycle between the backlog and the store, keeping the store full until they time
+    /// out.
     fn defer_unavailable(&mut self, cx: &mut Cx<'_, P>, len: usize) {
         while !self.bodies.has_room(len, cx.config.broadcast.bulk_bytes) {
             let is_unavailable = |body: &Body| {

@@ -21,13 +21,13 @@ use crate::wire::streamed::Status;
 
 /// Maximum number of payloads with pending confirmations.
 const MAX_PENDING: usize = 1 << 16;
-/// How long to wait for a confirmation. After this time, a neighbour that has the manifest but still needs the payload
-/// sends its own reminders to the origin.
+/// How long to wait for a confirmation. Waiting longer is unnecessary, because by then a neighbour that has the
+/// manifest but still needs the payload sends its own reminders to the origin.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before querying a neighbour for a missing confirmation, in multiples of [`base_timeout`].
 const QUERY_TIMEOUTS: u32 = 4;
-/// How long a neighbour is still expected to confirm payloads after its link leaves the tree. A neighbour that is
-/// changing parents might not receive a manifest from either of them.
+/// How long a neighbour is still expected to confirm payloads after its link leaves the tree. While the neighbour
+/// switches parents, it might not receive a manifest from either the old parent or the new one.
 const FORMER_BRANCH: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
@@ -167,7 +167,7 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Sends the confirmations that have become due. The caller must first add newly announced payloads to the store or
-    /// the backlog, or they would be confirmed before they have been downloaded.
+    /// the backlog. A payload that is in neither would be confirmed without having been downloaded.
     pub(super) fn confirm(&mut self, now: Instant) {
         while let Some(short) = self.confirmations.changed.pop() {
             let lacks = self.lacks(short);

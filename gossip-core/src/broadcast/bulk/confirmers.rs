@@ -1,8 +1,8 @@
 //! Collects confirmations of large payloads directly from members that may be outside the tree.
 //!
-//! Confirmations along the tree miss members that have just joined or lost their neighbours. For a while after each
-//! membership change, the origin therefore also queries some members directly. These *confirmers* are all members of a
-//! small cluster, or the most recently changed members of a large one.
+//! Confirmations along the tree do not cover members that have just joined or have lost their neighbours. For a while
+//! after each membership change, the origin therefore also queries some members directly, the *confirmers*. In a small
+//! cluster it queries every member, and in a large one only those whose membership changed most recently.
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -24,7 +24,7 @@ impl Downlink {
         Self { limit: Limit::NONE, sensor: QueueSensor::NEW, reordering: Duration::ZERO }
     }
 
-    /// Returns the limit in parts.
+    /// Returns the size of the shared window, in parts.
     pub(super) fn parts(&self) -> usize {
         self.limit.bytes() / PACKET
     }

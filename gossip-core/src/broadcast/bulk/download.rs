@@ -25,7 +25,7 @@ use crate::wire::{Item as _, Writer, tag};
 
 /// Number of partners to download from.
 const PARTNERS: usize = 10;
-/// Maximum number of download partners in this node's zone, if it has one.
+/// Maximum number of download partners in this node's own zone. It applies only if the zone has other members.
 const LOCAL_PARTNERS: usize = 6;
 /// Number of extra download partners allowed so that payloads can enter a zone. The extra partners are publishers,
 /// neighbours that push parts, and the zone's gateway (the member that downloads from other zones).
@@ -39,6 +39,7 @@ const REQUEST_BATCH: usize = 4;
 /// Approximate number of requests needed to fill a large congestion window. The larger the window, the more parts each
 /// request asks for.
 const REQUESTS_PER_WINDOW: usize = 64;
+/// Upper limit on the number of parts to accumulate before sending a request, however large the window is.
 const MAX_REQUEST_BATCH: usize = 16;
 
 impl<P: Peer> Bulk<P> {
@@ -244,8 +245,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Fills a partner's congestion window with part requests. If `now` is false, small batches are deferred, and
-    /// payloads that had nothing to request on the previous call are skipped.
+    /// Fills a partner's congestion window with part requests. If `now` is false, a small batch of requests may be held
+    /// back until it grows, and payloads that had nothing to request on the previous call are skipped.
     pub(super) fn request_parts(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, now: bool) {
         let shared_room = self.downlink.parts().saturating_sub(self.parts_in_flight());
         let Some(partner) = self.partners.get_mut(slot).filter(|partner| partner.is_source) else { return };
@@ -432,7 +433,8 @@ impl<P: Peer> Bulk<P> {
             let count = incomplete().count();
             let first = cx.rng.below(count);
             let circle = || incomplete().skip(first).chain(incomplete().take(first));
-            // The query may not cover every payload, so prioritise those that the partner has not reported on yet.
+            // The query may not cover every payload, so prioritise the payloads that the partner has not reported on
+            // yet.
             let is_urgent = |(_, body): &(ShortId, &Body)| count <= MAX_WANTED || body.answered >> slot & 1 == 0;
             let urgent = circle().filter(is_urgent).take(MAX_REPORTS);
             let others = circle().filter(|one| !is_urgent(one)).take(MAX_WANTED);

@@ -17,7 +17,8 @@ pub(super) const MAX_DOUBLINGS: u8 = 4;
 const SLOWEST_PART_TIME: Duration = Duration::from_millis(50);
 /// Precision of timers.
 const TIMER_PRECISION: Duration = Duration::from_millis(1);
-/// Arrivals further apart than this are ignored for jitter, because part timestamps wrap around.
+/// Two parts that arrive at least this far apart yield no jitter sample, because their timestamps may have wrapped
+/// around.
 const LONGEST_GAP: Duration = Duration::from_secs(1);
 
 /// Interarrival jitter across all partners (RFC 3550 §6.4.1): the difference between the spacing of two parts at the
@@ -78,9 +79,9 @@ impl PushBackoff {
     }
 }
 
-/// An adaptive lower bound on the timeout for requested parts, regardless of RTT. A partner on a slow link serves many
-/// members in turn, and repeated requests yield no RTT samples, so each spurious request raises the bound for all
-/// partners.
+/// An adaptive lower bound on the timeout for requested parts. The measured RTT can give too short a timeout, because a
+/// partner on a slow link serves many members in turn. Repeated requests yield no RTT samples that would correct the
+/// estimate, so each spurious request raises this bound instead. The bound applies to all partners.
 #[derive(Debug, Default)]
 pub(super) struct MinTimeout(Duration);
 
@@ -153,7 +154,8 @@ impl<P: Peer> Bulk<P> {
         let Some(partner) = self.partners.get_mut(slot) else { return false };
         let Some(asked) = partner.take_request(0) else { return false };
         partner.window.lost(cx.now);
-        // A first timeout does not imply loss (RFC 9002 §6.2).
+        // A first timeout does not imply loss (RFC 9002 §6.2), so report a loss to the shared window only if the part
+        // was overtaken or has timed out before.
         if !asked.pushed && (asked.overtaken.is_some() || asked.again) {
             self.downlink.on_loss(cx.now, asked.at, in_flight);
         }

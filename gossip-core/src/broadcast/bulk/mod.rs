@@ -6,8 +6,8 @@
 //! offers each part to a single partner ("super-seeding"), so it uploads little more than one copy. A delay-based
 //! congestion window limits the parts in flight. `download` and `upload` implement the two sides.
 //!
-//! Payloads of only a few parts are pushed along the tree instead (`pushed`). Nearby neighbours that have a stream lane
-//! also use the tree, for payloads of any size (`stream`).
+//! Payloads of only a few parts are pushed along the tree instead (`pushed`). If neighbours have a low RTT and a stream
+//! transport, payloads of any size can also be streamed along the tree (`stream`).
 //!
 //! `confirm` and `confirmers` detect when all members have a payload, and `capacity` decides what to evict. `zone`
 //! decides which members download from other zones.
@@ -137,8 +137,9 @@ pub(super) struct Bulk<P> {
     review_at: Instant,
     remind_at: Instant,
     partners: Partners<P>,
-    /// Received parts to announce, oldest first. `first_announcement` is the sequence number of the first entry.
+    /// Received parts to announce, oldest first.
     announcements: VecDeque<(ShortId, u32)>,
+    /// The sequence number of the first entry in `announcements`.
     first_announcement: u64,
     max_announcements: usize,
     next_tick: Option<Instant>,

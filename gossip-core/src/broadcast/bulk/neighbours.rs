@@ -29,9 +29,9 @@ const STATUS_DELAY: Duration = Duration::from_millis(10);
 pub(super) struct Neighbour<P> {
     pub(super) row: MemberIndex,
     addr: P,
-    /// The ranges of parts that this node has asked the neighbour to stream. `supply` holds the ranges that the
-    /// neighbour has asked for.
+    /// The ranges of parts that this node has asked the neighbour to stream.
     pub(super) orders: Orders,
+    /// The ranges of parts that the neighbour has asked this node to stream.
     pub(super) supply: Supply,
     /// When this link was last seen to be part of the tree. This is updated only when a large payload is announced.
     pub(super) was_branch: Option<Instant>,
@@ -117,7 +117,7 @@ impl<P> Neighbour<P> {
 }
 
 impl<P: Peer> Bulk<P> {
-    /// Queues a packet for a neighbour, unless one is queued.
+    /// Queues a packet for a neighbour, unless one is already queued on that lane.
     pub(super) fn flush(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, lane: Lane) {
         let Some(neighbour) = self.neighbours.get_mut(slot).filter(|_| !self.intents.is_full(lane)) else { return };
         if !core::mem::replace(&mut neighbour.queued[lane as usize], true) {

@@ -64,10 +64,11 @@ pub(super) struct Partner<P> {
     pub(super) window: FetchWindow,
     /// The RTT from requesting a part to receiving it.
     pub(super) rtt: RoundTrip,
-    /// The backoff exponent of the timeout for requested parts. `backed_off_at` is when the exponent last increased,
-    /// and `last_part_at` is when it was last reset.
+    /// The backoff exponent of the timeout for requested parts. It is reset whenever a part arrives from the partner.
     pub(super) backoff_exponent: u8,
+    /// When `backoff_exponent` last increased.
     pub(super) backed_off_at: Instant,
+    /// When a part last arrived from the partner.
     pub(super) last_part_at: Instant,
     /// Send timestamp of the last received part, on the partner's clock.
     pub(super) sent: u16,
@@ -77,27 +78,30 @@ pub(super) struct Partner<P> {
     pub(super) heard: Instant,
     /// When the partner was last sent a part that it had not requested.
     pub(super) used: Option<Instant>,
-    /// When to send the next availability query. `unanswered` counts the queries since the last response.
+    /// When to send the next availability query, which asks the partner which parts it has.
     pub(super) ask_at: Instant,
+    /// Number of availability queries since the partner last reported any parts. It sets the backoff between queries.
     pub(super) unanswered: u8,
     /// Whether to query before `ask_at`, because the last query did not cover all payloads.
     pub(super) ask_again: bool,
     /// When this node began to request parts from the partner.
     pub(super) source_since: Instant,
-    /// Outstanding requests, oldest first. `to_get` holds the requests that have not been sent yet.
+    /// Outstanding part requests, oldest first.
     pub(super) asked: VecDeque<PartRequest>,
+    /// Part requests that have not been sent yet.
     pub(super) to_get: Vec<(ShortId, u32)>,
     /// Number of parts in `asked` that the partner is expected to push without a request.
     pub(super) expected: usize,
+    /// Whether the next packet of requests must include an availability query.
     pub(super) to_want: bool,
     /// Index of the first active transfer for which the partner may have useful parts.
     pub(super) cursor: usize,
     /// Payloads whose available parts still have to be reported to the partner in full. Each entry includes the part
     /// number at which the report resumes.
     pub(super) pending_reports: VecDeque<(ShortId, u32)>,
-    /// Ranges of parts that this node, as the publisher, has offered to this partner (super-seeding). The last
-    /// `unsent_offers` of them have not been sent yet.
+    /// Ranges of parts that this node, as the publisher, has offered to this partner (super-seeding).
     pub(super) blocks: VecDeque<(ShortId, core::ops::Range<u32>)>,
+    /// Number of entries at the end of `blocks` that still have to be sent.
     pub(super) unsent_offers: usize,
     /// Number of offered parts that the partner has not requested.
     pub(super) offered: u32,
@@ -110,8 +114,9 @@ pub(super) struct Partner<P> {
     pub(super) upload_rate: DeliveryRate,
     /// Parts to send.
     pub(super) serve: VecDeque<(ShortId, u32)>,
-    /// Whether a packet of requests and announcements is queued. `is_part_queued` is the equivalent for parts.
+    /// Whether a packet of requests and announcements is queued for the partner.
     pub(super) is_control_queued: bool,
+    /// Whether a packet that carries a part is queued for the partner.
     pub(super) is_part_queued: bool,
 }
 
@@ -203,7 +208,7 @@ impl<P: Peer> Partner<P> {
         self.offered = self.offered.min(self.blocks.iter().map(|(_, block)| block.end - block.start).sum());
     }
 
-    /// Queues a report for the partner that lists every part of a payload that this node has.
+    /// Queues a report that tells the partner which parts of a payload this node has.
     pub(super) fn queue_report(&mut self, short: ShortId) {
         self.pending_reports.retain(|(body, _)| *body != short);
         if self.pending_reports.len() < MAX_REPORTS {

@@ -18,7 +18,7 @@ use crate::wire::streamed::{self, Status};
 use crate::wire::{List, Writer};
 
 impl<P: Peer> Broadcast<P> {
-    /// Handles a section that queries, announces, requests or carries parts of a large payload.
+    /// Handles a packet section that queries, announces, requests or carries parts of a large payload.
     pub(crate) fn handle_bulk(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_>) {
         let row = from.row.filter(|row| cx.table.is_live_at(*row, from.addr));
         if let Some(link) = row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get_mut(slot)) {
@@ -135,8 +135,8 @@ impl<P: Peer> Broadcast<P> {
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
             let index = self.log.history.find(message.id);
             let published_at = index.and_then(|index| self.log.history.published_at(index)).unwrap_or(cx.now);
-            // Skip key-value writes that were published before this node joined, because the store's own anti-entropy
-            // transfers them.
+            // Skip key-value writes that were published before this node joined, because the key-value store transfers
+            // them through its own anti-entropy.
             if message.topic() == crate::reserved::topic::KV && !self.was_member_at(published_at) {
                 continue;
             }
@@ -157,8 +157,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Stops skipping the payloads that were published before this node started, and starts downloading those that were
-    /// already skipped.
+    /// Stops skipping the payloads that were published before this node started, and starts downloading the ones
+    /// skipped so far.
     #[cold]
     pub(in crate::broadcast) fn fetch_skipped(&mut self, cx: &mut Cx<'_, P>) {
         if self.bulk.skipped.before.take().is_some() {

@@ -19,13 +19,13 @@ use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::{Manifest, Part};
 
-/// Maximum number of parts in a pushed payload. With more than two parts, `MAX_BYTES` also applies. The limits match
-/// TCP's initial window (RFC 6928 §2).
+/// Maximum number of parts in a pushed payload. This matches TCP's initial window of ten segments (RFC 6928 §2).
 const MAX_PARTS: u32 = 10;
+/// Maximum size of a pushed payload that has more than two parts. This also matches TCP's initial window.
 const MAX_BYTES: u32 = 14_600;
-/// Maximum number of parts that are buffered because they arrived before their manifest. `MAX_EARLY_BYTES` limits their
-/// total size.
+/// Maximum number of parts that are buffered because they arrived before their manifest.
 const MAX_EARLY: usize = 64;
+/// Maximum total size of the parts that arrived before their manifest.
 const MAX_EARLY_BYTES: usize = 128 << 10;
 
 /// A part that arrived before its manifest.

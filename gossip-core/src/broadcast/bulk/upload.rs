@@ -23,14 +23,14 @@ use crate::wire::{Item as _, List, NoSpace, Writer, tag};
 pub(super) const INTEREST: Duration = Duration::from_secs(4);
 /// Maximum number of payloads handled per availability query.
 pub(in crate::broadcast) const MAX_WANTED: usize = 16;
-/// Hard limit on the number of parts queued for a partner, however fast it downloads. `MAX_BLOCK` limits the parts in
-/// one offer.
+/// Hard limit on the number of parts queued for a partner, however fast it downloads.
 const MAX_QUEUED: usize = 2048;
+/// Maximum number of parts in one offer.
 const MAX_BLOCK: u32 = 8192;
 /// The publisher stops offering each part to a single partner (super-seeding) if no new part is requested for this
 /// long, as a multiple of the typical response timeout.
 const STALL_TIMEOUTS: u32 = 16;
-/// Maximum number of parts reported at a time.
+/// Maximum number of newly received parts that are announced in one packet section.
 const MAX_ANNOUNCED_PARTS: usize = 64;
 
 impl<P: Peer> Bulk<P> {
@@ -231,7 +231,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Writes the pending availability reports for a partner. Each lists every part of a payload that this node has.
+    /// Writes the pending availability reports for a partner. Each report lists which parts of one payload this node
+    /// has.
     fn write_reports(&mut self, slot: PartnerSlot, packet: &mut Writer<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
         while let Some((short, first)) = partner.pending_reports.front().copied() {
@@ -291,7 +292,7 @@ impl<P: Peer> Bulk<P> {
 }
 
 /// Returns the offer size, in parts, for a partner that downloads `upload_rate` parts per round trip. Several offers
-/// are outstanding at a time, so that its congestion window can grow.
+/// are outstanding at a time, so that the partner's congestion window can grow.
 fn block_len(upload_rate: u32) -> u32 {
     upload_rate.clamp(BLOCK, MAX_BLOCK)
 }

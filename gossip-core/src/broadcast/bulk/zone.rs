@@ -3,15 +3,18 @@
 //! The members of a zone are ranked by short name (a hash of their identity). The first is the *gateway*, which
 //! downloads from remote zones. The others download within the local zone.
 //!
-//! No coordination is needed. If a download stalls or is slow, more members turn to remote zones, in *stages* that
-//! double in size. They request random parts and share them immediately, so few parts cross zones twice.
+//! No coordination is needed. If a download stalls or is slow, more members start downloading from remote zones, in
+//! *stages* that double in size. These members request random parts and share them immediately, so few parts cross
+//! zones twice.
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
-/// The number of zone members that download from other zones doubles whenever no part arrives for this long. The value
-/// is a multiple of the publisher's response timeout. While parts are arriving, `SLOW_TIMEOUTS` applies instead.
+/// The number of zone members that download from other zones doubles whenever no part arrives for this long, in
+/// multiples of the publisher's response timeout.
 const SILENT_TIMEOUTS: u32 = 6;
+/// Even if parts keep arriving, the number of zone members that download a payload from other zones doubles at this
+/// interval until the payload is complete. The value is a multiple of the publisher's response timeout.
 const SLOW_TIMEOUTS: u32 = 24;
 
 /// This node's view of its zone. `M` identifies a member.

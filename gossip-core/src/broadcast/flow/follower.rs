@@ -9,17 +9,16 @@ use crate::identity::NodeId;
 use crate::time::Instant;
 use crate::wire::flow::Report;
 
-/// The publisher stops waiting for a member that has made no progress for this long, provided that it has sent at least
-/// `MIN_QUERIES` queries.
-///
-/// Requiring a minimum number of queries ensures that a pause of this process is not mistaken for another member's
-/// stall.
+/// The publisher stops waiting for a member that has made no progress for this long.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10);
+/// Minimum number of queries that the publisher must send to a stalled member before `PROGRESS_TIMEOUT` applies. This
+/// ensures that a pause of the publisher's own process is not mistaken for a stall of the member.
 const MIN_QUERIES: u32 = 8;
 /// How long a member stays excluded from flow control if it kept responding but made no progress.
 const PROBATION: Duration = Duration::from_secs(60);
-/// Maximum backoff exponent for the query interval. The backoff is also capped at `MAX_INTERVAL`.
+/// Maximum backoff exponent for the query interval.
 const MAX_DOUBLINGS: u32 = 4;
+/// Backoff does not extend the query interval beyond this duration.
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
 /// How long after the most recent loss the count of missed messages is still reported.
 const LOSS_SHOWN: Duration = Duration::from_secs(300);
@@ -33,8 +32,8 @@ const WAIT_SHOWN: Duration = Duration::from_secs(1);
 pub struct Laggard {
     /// The member.
     pub id: NodeId,
-    /// Approximate number of messages that the member has missed, or 0 if it is only slowing this node down. If one of
-    /// its readers has stalled, this includes messages from other publishers.
+    /// Approximate number of messages that the member has missed, or 0 if it is only slowing this node down. If a
+    /// subscriber on that member has stalled, the count includes messages from other publishers.
     pub missed: u64,
 }
 

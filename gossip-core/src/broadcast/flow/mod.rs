@@ -1,9 +1,9 @@
-//! End-to-end flow control between a publisher and the readers on all members, independent of the broadcast tree.
+//! End-to-end flow control between a publisher and the subscribers on all members, independent of the broadcast tree.
 //!
-//! The origin retains its messages in a sliding *window*, and rejects new ones while the window is full. After each
-//! quarter window, it sets a checkpoint, the *mark*, and polls all other members (its *followers*) until they have
-//! confirmed every message up to the mark. The origin also sets a mark when other publishers' traffic evicts its
-//! messages from the history.
+//! The origin retains its messages in a sliding *window*, and rejects new ones while the window is full. Each time it
+//! has published a quarter of a window, it sets a checkpoint, the *mark*. It then polls all other members (its
+//! *followers*) until they have confirmed every message up to the mark. The origin also sets a mark when other
+//! publishers' traffic evicts its messages from the history.
 //!
 //! A follower responds with a progress *report*, which can request missing messages. Messages also age out of the
 //! window, so a low-volume publisher never needs to poll.
@@ -43,8 +43,9 @@ const LAG_PERCENT: u64 = 80;
 const ORDERED_DIVISOR: u64 = 16;
 /// Maximum number of progress queries sent in one pass over the other members.
 const MAX_QUERIES: usize = 16;
-/// Minimum interval between progress queries to one member. The actual interval grows with the number of members.
+/// Minimum interval between progress queries to one member.
 const MIN_ASK_INTERVAL: Duration = Duration::from_millis(20);
+/// Added to `MIN_ASK_INTERVAL` for each follower, so that the total query rate stays bounded in a large cluster.
 const ASK_INTERVAL_PER_FOLLOWER: Duration = Duration::from_millis(1);
 /// The bandwidth budgeted for each progress query, in bytes. If `max_bytes_per_second` is set, repeated queries are
 /// spaced by the time that this many bytes take at that rate.
@@ -54,7 +55,8 @@ impl<P: Peer> Broadcast<P> {
     /// Adds a newly published message to the window.
     pub(super) fn enter_window(&mut self, cx: &mut Cx<'_, P>, message: &StoredMessage) {
         self.reset_flow_if_renewed(cx);
-        // A memory budget also limits the message count, so charge each message a minimum size.
+        // A memory budget also limits the number of messages in the history. Charge each message a minimum size, so
+        // that the window fills up before that limit is reached.
         let bytes = size(message).max(cx.config.broadcast.history_bytes / (cx.budget.rows / 4 * 3));
         self.flow.window.push(cx.now, bytes, message.is_for_application() && cx.config.broadcast.repair);
         self.slide_window(cx, 0);

@@ -48,7 +48,7 @@ impl<P: Peer> Broadcast<P> {
         }
         if is_repaired && lacks_more {
             // The member has caught up with the last checkpoint, but is missing later messages. Set a new checkpoint so
-            // that those are repaired too.
+            // that the later messages are resent too.
             self.set_mark(cx);
         }
         self.flow.review_soon(cx.now);
@@ -120,8 +120,8 @@ impl<P: Peer> Broadcast<P> {
         written > 0
     }
 
-    /// Handles the receipts that older versions exchange instead of progress reports. Returns whether to ignore the
-    /// section because the packet also contains a flow control section.
+    /// Handles the receipts that older versions exchange instead of progress reports. Returns true if the packet also
+    /// contains a flow control section, in which case the caller should ignore the receipt.
     ///
     /// A receipt shows that its sender is running, but not which messages it is missing.
     pub(in crate::broadcast) fn handle_flow_receipt(

@@ -15,13 +15,14 @@ use crate::wire::{Writer, tag};
 
 /// Approximate maximum size of the messages that one report requests.
 const MAX_REQUESTED_BYTES: usize = 64 << 10;
-/// If a repair has stalled for this long, request `MIN_REQUESTED_BYTES` even when other repairs have exhausted the rate
-/// limit. Otherwise the origin would consider this node stuck.
+/// Once a repair has stalled for this long, this node requests missing messages even if other repairs have exhausted
+/// the rate limit. Otherwise the origin would consider this node stuck.
 const STARVED_AFTER: Duration = Duration::from_secs(2);
+/// Approximate size of the messages that a stalled repair requests while the rate limit is exhausted.
 const MIN_REQUESTED_BYTES: usize = 4 << 10;
 
 impl<P: Peer> Broadcast<P> {
-    /// Writes the response to a progress query. If broadcast or repair is disabled, it confirms all messages.
+    /// Writes the response to a progress query. If broadcast or repair is disabled, the response confirms all messages.
     pub(in crate::broadcast) fn write_report(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -88,8 +89,8 @@ fn record_query<P: Peer>(cx: &Cx<'_, P>, origin: &mut Origin, question: &Questio
     }
     let propagation_time = timing::propagation_time(cx.table);
     if received < question.mark && cx.now >= *progress.stalled_since.get_or_insert(cx.now) + propagation_time {
-        // While messages are still arriving, those above the highest received number are probably just queued in
-        // transit.
+        // While the origin's messages are still arriving, any missing ones above the highest received sequence number
+        // are probably just queued in transit, so do not request them yet.
         let is_arriving = cx.now < origin.heard + timing::settled_after(cx).max(propagation_time);
         let overdue = if is_arriving { origin.top.min(question.mark) } else { question.mark };
         progress.repair_through = progress.repair_through.max(overdue);

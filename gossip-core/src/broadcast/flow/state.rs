@@ -14,7 +14,7 @@ use crate::time::{Instant, earliest};
 use crate::unread::Arrears;
 
 /// How full the window may get, in percent, before urgent and internal messages are rejected. The value exceeds 100 so
-/// that a flood of ordinary messages does not block them.
+/// that these messages can still be published when ordinary messages have filled the window.
 const RESERVE_PERCENT: u64 = 125;
 /// Percentage of the window that the publisher may use while some member's subscribers are several windows behind.
 const OVERLOADED_PERCENT: u64 = 6;
@@ -75,8 +75,9 @@ pub(super) struct Repair {
 /// The backlog and losses of this node's *readers*, the local consumers of received messages.
 #[derive(Debug, Default)]
 pub(crate) struct Readers {
-    /// Number of unread messages in the node's event queue, and in the queues of its driver.
+    /// Number of unread messages in the node's event queue.
     pub(super) unread_in_node: usize,
+    /// Number of unread messages in the driver's queues.
     pub(super) unread_in_driver: usize,
     /// Total number of messages that local subscribers have missed.
     pub(super) dropped: u64,

@@ -22,8 +22,8 @@ use crate::protocol::{Cx, Target};
 use crate::time::Instant;
 use crate::wire::{Item as _, Writer, tag};
 
-/// Maximum number of earlier generations (runs before a restart) tracked per publisher. The total is limited to
-/// `broadcast.max_origins`.
+/// Maximum number of earlier generations (runs before a restart) tracked per publisher. The total across all publishers
+/// is limited to `broadcast.max_origins`.
 const MAX_FORMER_PER_ORIGIN: usize = 8;
 
 impl Log {
@@ -92,8 +92,9 @@ impl Log {
         }
     }
 
-    /// Returns the publishers' earlier generations (runs before a restart) whose messages should be announced. Those
-    /// that sent only key-value updates are skipped, because the store has its own repair.
+    /// Returns the publishers' earlier generations (runs before a restart) whose messages should be announced.
+    /// Generations that sent only key-value updates are skipped, because the key-value store has its own repair
+    /// mechanism.
     fn former_to_announce(&self) -> impl Iterator<Item = (NodeId, &Origin)> {
         let records = self.origins.iter().flat_map(|(id, latest)| latest.former.iter().map(|record| (*id, record)));
         records.filter(|(_, record)| record.has_application_messages && record.has_messages_to_announce())

@@ -81,8 +81,9 @@ impl<P: Peer> Broadcast<P> {
 
         // A node with a memory budget cannot afford to store a head (first and last sequence numbers) for every member.
         log.heads.members = if cx.budget.is_set() { 0 } else { cx.config.membership.max_members };
-        // Delay eviction until the member table has filled, because heads are restored from disk before their members
-        // are known. Keep the heads of members that are down, since they may only be partitioned.
+        // Delay eviction until this node has had time to learn the membership, because heads are restored from disk
+        // before their members are known. Keep the heads of members that are down, since those members may only be
+        // partitioned.
         if self.joined.is_some_and(|joined| cx.now >= joined + CHECK_INTERVAL * 2) {
             log.heads.forget_oldest(&|origin| {
                 let row = cx.table.find(origin.id).map(|row| cx.table.row(row));

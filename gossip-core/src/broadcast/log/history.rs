@@ -25,8 +25,8 @@ const OVERHEAD: usize = 96;
 #[derive(Debug)]
 struct Entry {
     held: StoredMessage,
-    /// Hash of the replacement key or of the message that this one cancels, or 0 if there is neither. Older messages
-    /// with the same hash are withdrawn.
+    /// Hash of this message's replacement key, or of the id of the message that it cancels, or 0 if it has neither.
+    /// Older messages with the same hash are withdrawn.
     supersedes: u64,
     /// Hash of the id, cached for rehashing and eviction.
     hash: u64,
@@ -37,8 +37,9 @@ struct Entry {
     published_at: Instant,
     /// Whether the message is included in the history's fingerprint, the hash that members compare for anti-entropy.
     is_in_fingerprint: bool,
-    /// Number of neighbours that the message was pushed to. `random_pushes` counts copies sent to random members.
+    /// Number of neighbours that the message was pushed to.
     pushed: u8,
+    /// Number of copies sent to random members.
     random_pushes: u8,
     acknowledged: u8,
 }
@@ -85,8 +86,8 @@ pub(crate) struct History {
     aged: HistoryIndex,
     by_id: HashTable<HistoryIndex>,
     by_short: HashTable<HistoryIndex>,
-    /// XOR of the short ids of the messages that anti-entropy compares. These are old enough to have reached every
-    /// member, but not old enough to have expired from any member's history.
+    /// XOR of the short ids of the messages that anti-entropy compares. These messages are old enough to have reached
+    /// every member, but not old enough to have expired from any member's history.
     fingerprint: u32,
     /// Messages in the fingerprint, ordered by publication time so that each can be removed from the fingerprint when
     /// it gets too old.
@@ -296,7 +297,7 @@ impl History {
         !self.withdrawn_payloads.is_empty()
     }
 
-    /// Drops the content of the messages whose TTL has expired, and returns their number.
+    /// Drops the content of the messages whose TTL has expired, and returns how many there were.
     pub(crate) fn expire(&mut self, now: Instant) -> u64 {
         let mut expired = 0;
         while let Some(index) = self.expiring.pop(now) {
@@ -440,8 +441,8 @@ impl History {
         Some(Evicted { held: oldest.held, published_at: oldest.published_at, origin: oldest.origin })
     }
 
-    /// Adds the next message to the anti-entropy fingerprint and returns its id, provided that it arrived earlier than
-    /// `before`.
+    /// Adds the next message to the anti-entropy fingerprint and returns its id, provided that the message arrived
+    /// earlier than `before`.
     pub(crate) fn next_aged(&mut self, before: Instant) -> Option<MessageId> {
         let at = usize::try_from(self.aged - self.front).ok()?;
         let kept = self.kept.get_mut(at).filter(|kept| kept.at < before)?;

@@ -47,9 +47,9 @@ pub(crate) struct Log {
     checked: NodeId,
     pub(crate) heads: Heads,
     pub(crate) head_exchange: Exchange,
-    /// When to next check whether a publisher's first or last messages were lost. `sweep_at` is the time of the next
-    /// cleanup of old publishers' records.
+    /// When to next check whether a publisher's first or last messages were lost.
     review_at: Instant,
+    /// When to next remove the records of publishers that are no longer members.
     sweep_at: Instant,
     /// When to next check for missing sequence numbers.
     pub(crate) holes_at: Option<Instant>,
@@ -79,8 +79,9 @@ pub(crate) struct Retention {
     max_origins: usize,
     /// Maximum distance between a missing sequence number and the highest one received.
     span: u64,
-    /// Minimum time to keep the record of an idle publisher. Under a memory budget, the history evicts messages that
-    /// other members still offer. Without the record, those messages would be delivered twice.
+    /// Minimum time to keep the record of an idle publisher. Under a memory budget, this node may evict messages from
+    /// its history while other members still offer them. Without the record, it would deliver those messages a second
+    /// time.
     origins_kept_for: Duration,
 }
 
@@ -103,7 +104,8 @@ impl Retention {
         Self { history, history_bytes, max_messages, settled_after, max_origins, span, origins_kept_for }
     }
 
-    /// Returns the history's size limit, or 0 to force eviction while it holds too many messages.
+    /// Returns the history's size limit in bytes. While the history holds too many messages, returns 0 to force
+    /// eviction.
     fn max_bytes(&self, history: &History) -> usize {
         if history.len() > self.max_messages { 0 } else { self.history_bytes }
     }
@@ -315,11 +317,12 @@ impl Log {
         of: Identity,
     ) -> Option<&mut Origin> {
         if self.origins.len() >= retention.max_origins && !self.origins.contains_key(&of.id) {
-            // Always admit members, or their messages would not be forwarded. The member table bounds their number.
+            // Always admit an origin that is a member, or its messages would not be forwarded. The size of the member
+            // table bounds the number of such origins.
             let is_crowded = known && self.origins.len() >= 2 * retention.max_origins;
             if !known {
-                // Always start the eviction scan at the same position for non-members, so that a flood of them cannot
-                // evict every other origin.
+                // To make space for a non-member, always start the eviction scan at the same position, so that a flood
+                // of non-members cannot evict every other origin.
                 self.checked = self.announced;
             }
             let made_room =
@@ -337,7 +340,8 @@ impl Log {
         self.origins.get_mut(&of.id).map(Box::as_mut)
     }
 
-    /// Evicts the longest-idle origin among a small sample, skipping those with messages in the history.
+    /// Evicts the longest-idle origin among a small sample, if it has been idle for at least `silence`. Origins that
+    /// have messages in the history are skipped.
     fn forget_origin(&mut self, now: Instant, silence: Duration) -> Option<()> {
         let start = self.checked;
         let next = || self.origins.range(start..).chain(self.origins.iter()).take(32);
@@ -385,9 +389,9 @@ impl Log {
         self.history.fingerprint(now, retention.compared_until())
     }
 
-    /// Whether a member with this fingerprint appears to hold the same messages. Messages enter and leave the
-    /// fingerprint by age, which varies between members, so differences explained by messages near either age limit are
-    /// ignored.
+    /// Whether a member with this fingerprint appears to hold the same messages as this node. Messages enter and leave
+    /// the fingerprint by age, and members measure slightly different ages for the same message. A difference is
+    /// therefore ignored if messages near either age limit explain it.
     pub(crate) fn agrees(&mut self, now: Instant, retention: &Retention, fingerprint: u32) -> bool {
         let difference = self.fingerprint(now, retention) ^ fingerprint;
         let skew = timing::skew(retention.settled_after);
@@ -397,7 +401,8 @@ impl Log {
         difference == 0 || is_xor_of_subset(difference, changes)
     }
 
-    /// Whether the fingerprint is stable: no message is recent or close to ageing out of it.
+    /// Whether the fingerprint is stable: no message has arrived recently, and none is near the age at which it leaves
+    /// the fingerprint.
     pub(crate) fn is_steady(&self, now: Instant, retention: &Retention) -> bool {
         let recent = (Duration::ZERO, timing::recent_given(retention.settled_after));
         let leaving = (retention.compared_until(), retention.settled_after * 2);

@@ -32,7 +32,7 @@ pub(crate) struct Progress {
     pub(crate) received: u64,
     /// When the message that follows `received` was first found to be missing.
     pub(crate) stalled_since: Option<Instant>,
-    /// The missing messages up to this number are requested from the origin.
+    /// Missing messages up to this sequence number are overdue, and are requested from the origin.
     pub(crate) repair_through: u64,
 }
 
@@ -76,9 +76,10 @@ pub(crate) struct Origin {
     /// Lowest sequence number received, used to estimate where the expected range starts. Set to 0 once the start is
     /// known.
     lowest: u64,
-    /// When the message numbered `lowest` arrived, if this node may have missed earlier ones while it was a member.
+    /// When the message numbered `lowest` arrived. Set only if it arrived late, which suggests that this node missed
+    /// earlier messages while it was a member.
     late_start: Option<Instant>,
-    /// The sequence number up to which the origin has evicted its messages, and when this node learned that.
+    /// The sequence number up to which the origin has evicted its messages, and when this node learned of the eviction.
     dropped: Option<(u64, Instant)>,
     /// Highest sequence number received.
     pub(crate) top: u64,
@@ -163,7 +164,8 @@ impl Origin {
         self.loss.is_some()
     }
 
-    /// Takes the lost range to report, unless it is likely to grow because the next message is missing too.
+    /// Takes the lost range to report. If the message after the range is missing too, the range is likely to grow, so
+    /// it is held back for up to `MAX_REPORT_DELAY`.
     pub(super) fn take_loss(&mut self, now: Instant) -> Option<(u64, u64, u64)> {
         let floor = self.floor();
         let loss = self
@@ -220,7 +222,7 @@ impl Origin {
         given_up.or_else(|| self.missing(self.received_range()?.0.max(first), self.top).next())
     }
 
-    /// Returns the end of the contiguous run of messages that follows `after`.
+    /// Returns the last sequence number of the contiguous run of messages that follows `after`.
     pub(super) fn complete_through(&self, after: u64) -> u64 {
         self.missing(after.saturating_add(1), self.top).next().map_or(self.top, |missing| missing - 1).max(after)
     }
@@ -290,8 +292,9 @@ impl Origin {
 
     /// Declares messages lost if the origin has evicted them and no member has offered any for `timeout`.
     ///
-    /// `overflows` indicates that the history is full. If the lowest-numbered message also arrived late, its
-    /// predecessors were probably evicted before this node could see them.
+    /// `overflows` indicates that the history is full or nearly full. If so, and if the lowest-numbered message arrived
+    /// late, all earlier messages are declared lost, because they were probably evicted before this node could see
+    /// them.
     pub(crate) fn declare_evicted_lost(
         &mut self,
         now: Instant,

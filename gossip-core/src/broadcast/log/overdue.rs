@@ -16,8 +16,8 @@ use crate::wire::broadcast::Wanted;
 
 /// A missing message is overdue once newer messages fill `1 / OVERDUE_DIVISOR` of the history.
 const OVERDUE_DIVISOR: u64 = 8;
-/// The interval between repair requests, in sequence numbers. Each request covers at most this many messages, so repair
-/// at most doubles the traffic.
+/// The interval between repair requests, measured in sequence numbers rather than time. Each request covers at most
+/// this many messages, so repair at most doubles the traffic.
 const REQUEST_INTERVAL: u64 = MAX_PULLED as u64;
 
 impl<P: Peer> Broadcast<P> {
@@ -29,7 +29,8 @@ impl<P: Peer> Broadcast<P> {
         let average_bytes = self.log.history.average_bytes();
         let capacity = MAX_SEQUENCE_GAP.min((cx.config.broadcast.history_bytes / average_bytes) as u64);
         let Some(origin) = self.log.origins.get_mut(&pushed.origin) else { return };
-        // Skip catch-up messages, which are not urgent, and those too old to fit into any history.
+        // Skip catch-up messages, which are not urgent, and messages that are too old to still be in any member's
+        // history.
         let oldest = origin.from.max(origin.history.saturating_add(1)).max(pushed.sequence.saturating_sub(capacity));
         let newest = pushed.sequence.saturating_sub(capacity / OVERDUE_DIVISOR);
         if origin.generation != pushed.generation || origin.floor() >= newest || !self.pull_rate_limit.allows(cx.now) {

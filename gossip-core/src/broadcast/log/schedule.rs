@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 use crate::broadcast::message::HistoryIndex;
 use crate::time::Instant;
 
-/// Stale entries are pruned once the queue exceeds twice the length of the history by more than this number.
+/// The entries of evicted messages are pruned once the queue is longer than `2 * history length + SLACK`.
 const SLACK: usize = 8;
 
 /// Messages ordered by the time at which they are due.

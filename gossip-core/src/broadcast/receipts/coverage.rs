@@ -2,11 +2,13 @@
 
 /// Fractions are represented in parts per million.
 const ONE: u128 = 1_000_000;
-/// Quantile of the normal distribution for a confidence of 95 %, and its square, in millionths.
+/// The z-score (quantile of the normal distribution) for a confidence of 95 %, in millionths.
 const Z: u128 = 1_959_964;
+/// The square of the z-score, in millionths.
 const Z_SQUARED: u128 = 3_841_459;
-/// Minimum and maximum number of members that a survey asks, if there are that many.
+/// Minimum number of members that a survey samples, unless the cluster is smaller.
 const MIN_SURVEYED: usize = 32;
+/// Maximum number of members that a survey samples.
 pub(crate) const MAX_SURVEYED: usize = 1024;
 
 /// The result of a survey: how many of the sampled members have the message.

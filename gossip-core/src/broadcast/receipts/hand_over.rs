@@ -106,7 +106,7 @@ impl MessageHandOver {
     pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, targets: &HandoffTargets) {
         self.review(broadcast);
         self.answering &= targets.live(cx.table).fold(0, |live, (target, _)| live | target);
-        // Queued packets mean that the uplink is saturated, so sending more would only lengthen the queue.
+        // If packets are still queued, the uplink is saturated, and sending more would only lengthen the queue.
         let has_room = broadcast.intents.is_empty();
         self.resends_left = if has_room { RESENDS_PER_ROUND } else { 0 };
 
@@ -181,8 +181,8 @@ impl MessageHandOver {
         self.payloads.get(&have.body).is_some_and(is_whole) && self.record_holder(target, have.body)
     }
 
-    /// Like [`Self::handle_have`] for a `BODY_STATUS` section, which also lists payloads that the target has since
-    /// evicted or does not need.
+    /// Like [`Self::handle_have`], but for a `BODY_STATUS` section. Such a section also lists payloads that the target
+    /// has since evicted or does not need.
     pub(crate) fn handle_status(&mut self, target: TargetSet, body: &[u8]) -> bool {
         let Ok(Section::Status(Status::Confirmed | Status::Doubtful, ids)) = Section::read(tag::BODY_STATUS, body)
         else {

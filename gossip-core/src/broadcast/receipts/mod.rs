@@ -24,11 +24,13 @@ use crate::protocol::{Cx, Source, Target};
 use crate::time::{Instant, earliest};
 use crate::wire::broadcast::{MAX_RECEIPT, Receipt, ShortId};
 
-/// Maximum number of surveys. `MAX_ASKED` limits the sum of their sample sizes.
+/// Maximum number of surveys that are kept, whether running or finished.
 const MAX_SURVEYS: usize = 64;
+/// Maximum sum of the sample sizes of all surveys.
 const MAX_ASKED: usize = 4096;
-/// Maximum number of members that a survey queries per `REQUEST_INTERVAL`.
+/// Maximum number of members that a survey queries in one batch.
 const QUERY_BATCH: usize = 64;
+/// Interval between a survey's batches of queries.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum number of receipt requests for a message that was published while this node had no neighbours. After that,
 /// the message is reported as unacknowledged.

@@ -14,8 +14,9 @@ use crate::time::Instant;
 
 /// Interval between queries. Queries and responses together use about 3 bytes per second.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
-/// Maximum number of responses in the estimate. Each expires after `SAMPLE_LIFETIME`.
+/// Maximum number of responses in the estimate.
 const MAX_SAMPLES: usize = 32;
+/// How long a response counts towards the estimate.
 const SAMPLE_LIFETIME: Duration = Duration::from_secs(300);
 
 /// The most recent responses.
@@ -46,8 +47,8 @@ impl Samples {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Queries a random member if a sample is due. It asks about the oldest message that still counts as recent,
-    /// because that message has had time to reach all members.
+    /// Queries a random member if a sample is due. The query asks about the oldest of the recent messages, because that
+    /// message has had time to reach all members.
     pub(in crate::broadcast) fn sample(&mut self, cx: &mut Cx<'_, P>) {
         if self.samples.asked.is_some_and(|asked| cx.now < asked + SAMPLE_INTERVAL) {
             return;

@@ -23,26 +23,30 @@ use crate::wire::{Item as _, Writer, tag};
 
 /// Maximum RTT for streaming. On longer paths, downloading from partners is faster and TCP suffers more from loss.
 const MAX_STREAM_RTT: Duration = Duration::from_millis(10);
-/// Initial limit on the bytes that have been requested but not yet received. `MAX_WINDOW` stays below the 1 MiB that
-/// transports queue per peer.
+/// Initial size of the window, which limits the bytes that have been requested but not yet received.
 const INITIAL_WINDOW: usize = 16 << 10;
+/// Maximum size of the window. It stays below the 1 MiB that transports queue per peer.
 const MAX_WINDOW: usize = 768 << 10;
-/// A stream request that completes within this time grows the window to `GROWTH` times the bytes that were outstanding.
-/// Reaching the maximum window therefore takes about 4 MB/s, and marks the link as fast.
+/// A stream request can grow the window only if it completes within this time. Otherwise it counts as late. Reaching
+/// the maximum window therefore requires a throughput of about 4 MB/s, which shows that the link is fast.
 const FAST_ORDER_TIME: Duration = Duration::from_millis(50);
+/// When a request completes in time, the window grows to this multiple of the bytes that were outstanding when the
+/// request was sent.
 const GROWTH: usize = 4;
 /// A link is considered too slow for streaming once this many requests have completed late without the window growing.
 /// A link that has reached the maximum window is exempt.
 const MAX_LATE: u8 = 4;
-/// Timeout for the first frame, in multiples of [`base_timeout`]. `STALL_TIMEOUTS` applies to subsequent frames.
+/// Timeout for the first frame from a neighbour, in multiples of [`base_timeout`].
 const FIRST_FRAME_TIMEOUTS: u32 = 5;
+/// Timeout for each subsequent frame, in multiples of `base_timeout`.
 const STALL_TIMEOUTS: u32 = 20;
 
 /// An outstanding request for a neighbour to stream a range of parts.
 #[derive(Clone, Copy, Debug)]
 struct PendingOrder {
-    /// The remaining parts, whose total size is `bytes`.
+    /// The requested parts that have not arrived yet.
     rest: Order,
+    /// Total size of the parts in `rest`.
     bytes: usize,
     at: Instant,
     /// Number of bytes that were outstanding on the link when this request was sent, including the bytes that it asks
@@ -65,8 +69,9 @@ pub(in crate::broadcast::bulk) struct Orders {
     window: usize,
     late: u8,
     last: Option<Instant>,
-    /// Whether any frame has arrived from the neighbour. The timeout for the next frame is measured from `waits_since`.
+    /// Whether any frame has arrived from the neighbour.
     has_received: bool,
+    /// The time from which the timeout for the next frame is measured.
     waits_since: Instant,
 }
 

@@ -21,8 +21,9 @@ use crate::wire::{List, Writer};
 const REMEMBERED: Duration = Duration::from_secs(30);
 /// Keepalive interval for a neighbour that is waiting for streamed parts, in multiples of [`base_timeout`].
 const KEEP_ALIVE_TIMEOUTS: u32 = 2;
-/// How long a stream request for a backlogged payload may wait for a part before it is rejected, in multiples of
-/// [`base_timeout`]. Without this timeout, neighbours with full stores could deadlock.
+/// Timeout for a stream request if this node has deferred its own download of the requested payload, in multiples of
+/// [`base_timeout`]. The request is rejected once this node has received no part of any payload for this long since the
+/// request arrived. Otherwise, neighbours with full stores could wait for each other and deadlock.
 const BACKLOG_TIMEOUTS: u32 = 5;
 /// Maximum number of streamed copies of a payload, so that peers cannot make this node upload indefinitely.
 const MAX_COPIES: u32 = 2 * MAX_LINKS as u32;
@@ -58,8 +59,8 @@ fn step<'a>(body: &'a Body, order: &Order, room: usize) -> Step<'a> {
     match body.bytes(order.first, count) {
         Some(bytes) if count > 0 => Step::Send(bytes, count),
         _ if body.have.contains(order.first) => Step::Full,
-        // Wait only for a payload that is being streamed or pushed. If this node is downloading it from partners, the
-        // parts arrive out of order, so the neighbour should use partners too.
+        // Wait only if the payload is being streamed or pushed to this node. If this node is downloading it from
+        // partners, the parts arrive out of order, so the neighbour should use partners too.
         _ if body.is_ordered || is_pushed(&body.manifest) => Step::Wait,
         _ => Step::Refuse,
     }

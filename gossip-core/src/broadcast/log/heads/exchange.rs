@@ -1,7 +1,8 @@
 //! Anti-entropy for the heads, which record each publisher's first and last sequence numbers.
 //!
-//! Probes periodically carry a fingerprint of all heads. A member whose fingerprint differs sends its per-bucket
-//! hashes, and receives the heads in the buckets that differ. A lost packet only delays this by one round.
+//! Membership probes periodically carry a fingerprint of all heads. A member whose own fingerprint differs responds
+//! with its per-bucket hashes, and receives the heads in the buckets that differ. A lost packet only delays the
+//! exchange by one round.
 
 use core::time::Duration;
 
@@ -39,10 +40,11 @@ pub(crate) struct Exchange {
     compare_at: Instant,
     /// The member to which the last request was sent.
     asked: Option<Identity>,
-    /// The XOR of the two fingerprints that caused the last request. If the same difference recurs, `repeats` and
-    /// `repeat_at` back off further requests.
+    /// The XOR of the two fingerprints that caused the last request.
     difference: u32,
+    /// Number of consecutive requests that were repeated for the same `difference`. It sets the backoff.
     repeats: u32,
+    /// The earliest time at which the same `difference` may cause another request.
     repeat_at: Instant,
 }
 
@@ -79,7 +81,7 @@ impl Exchange {
         }
         self.compare_at = now + COMPARISON_PAUSE;
 
-        // A difference can be permanent, for example if the member stores fewer heads.
+        // A difference can be permanent, for example if the member stores fewer heads, so back off if it recurs.
         let difference = heads.fingerprint() ^ fingerprint;
         let is_repeated = difference == self.difference;
         if difference == 0 || is_repeated && now < self.repeat_at {

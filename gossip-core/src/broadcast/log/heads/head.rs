@@ -28,7 +28,8 @@ pub(super) struct Head {
     pub(super) short_name: u32,
     pub(super) first: Published,
     pub(super) last: Published,
-    /// The sequence numbers after `last`, up to and including this one, are known to contain no application messages.
+    /// The sequence numbers after `last`, up to and including this one, are known not to belong to application
+    /// messages.
     pub(super) quiet_through: u64,
     /// Messages up to this sequence number are not expected, because they were published before this node joined or
     /// received before it restarted.

@@ -1,5 +1,5 @@
-//! The table of heads (first and last sequence numbers). It covers all current members, and the most recent publishers
-//! among the generations that have ended.
+//! The table of heads (each publisher's first and last sequence numbers). It covers all current members. Of the
+//! publishers that have left or restarted, it covers only those that published most recently.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -78,7 +78,7 @@ impl Heads {
         }
         if seen.number < record.top || !seen.is_for_subscribers {
             // `head.last` is the latest application message received, so any received messages that follow it are not
-            // application messages.
+            // application messages. Extend `quiet_through` over them, up to the first hole.
             head.add(head.last, record.complete_through(head.quiet_through), expected_since);
         }
         self.revision += 1;
@@ -118,8 +118,8 @@ impl Heads {
         Some(self.heads.entry(origin).or_insert(Head { covered, ..Head::new(short_name, last) }))
     }
 
-    /// Stops expecting messages published up to `time`. Otherwise, if another member sent a discarded head again, its
-    /// messages would appear to be lost.
+    /// Stops expecting messages published up to `time`. Call this when discarding a head. Otherwise, if another member
+    /// sent that head again, its messages would appear to be lost.
     fn stop_expecting_until(&mut self, time: Millis) {
         self.expected_since = self.expected_since.max(time.saturating_add(AGE_TOLERANCE));
     }
