@@ -67,7 +67,7 @@ impl<P: Peer> Broadcast<P> {
         let settled_after = timing::settled_after(cx);
         let (index, short_id) = self.store_message(cx, message, age, origin, settled_after)?;
 
-        // Two neighbours have the message already: the one that forwarded it, and its origin.
+        // The member that forwarded the message and the message's origin already have it. Either may be a neighbour.
         let from_slot = last_hop.and_then(|last_hop| last_hop.slot);
         let origin_slot = origin.and_then(|row| self.links.find(row));
         let holders: Slots = from_slot.into_iter().chain(origin_slot).collect();
@@ -138,8 +138,8 @@ impl<P: Peer> Broadcast<P> {
             origin: origin_short_name,
             age,
             late: elapsed >= settled_after && self.was_member_at(cx.now.saturating_sub(elapsed)),
-            // Wait this long unless the origin itself confirms the loss. Other members cannot confirm it, because they
-            // may be partitioned from the origin too.
+            // Wait this long for a missing message, unless its origin confirms that it is lost. Other members cannot
+            // confirm the loss, because they may be partitioned from the origin too.
             give_up_after: if cx.config.broadcast.repair { retention.history } else { MISSING_MESSAGE_TIMEOUT },
         };
         let Accepted { inserted, given_up, gap } = self.log.accept(cx.now, &retention, &incoming, message)?;
@@ -241,8 +241,8 @@ impl<P: Peer> Broadcast<P> {
             None => cx.stats.broadcast_withdrawn += u64::from(kind == MessageKind::Ordinary),
         }
         if self.manifests.len() >= cx.budget.rows / 2 {
-            // Process the manifests now, because queueing all the manifests of one frame could exceed the memory
-            // budget.
+            // Start fetching the payloads now, because queueing all the manifests of one stream frame could exceed the
+            // memory budget.
             self.follow_manifests(cx);
         }
         if let Some(short) = self.log.history.short(index) {

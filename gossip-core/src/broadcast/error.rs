@@ -20,7 +20,7 @@ pub enum BroadcastError {
     },
     /// The key is empty or longer than 64 bytes.
     KeyLength,
-    /// [`super::SendOptions::after`] was given more than 8 messages.
+    /// More than 8 messages were passed to [`super::SendOptions::after`].
     TooManyBefore,
     /// The message to cancel was sent by another member, or by an earlier generation of this node.
     NotOwn,

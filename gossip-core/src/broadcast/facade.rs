@@ -264,7 +264,8 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
     /// [`Self::fetch_skipped_payloads`].
     ///
     /// Message ages are accurate only to a few tenths of a second, so payloads from the last second before `time` are
-    /// still fetched. Publication times saturate at [`Instant::ZERO`], so your clock must start later than that.
+    /// still fetched. Publication times saturate at [`Instant::ZERO`], so nothing is skipped unless `time` is more than
+    /// a second after that. Start your clock accordingly.
     pub fn skip_payloads_before(&mut self, time: Instant) {
         self.state.bulk.skipped = Skipped::sent_before(time);
     }

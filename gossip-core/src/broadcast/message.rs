@@ -190,8 +190,8 @@ impl Message {
 pub(crate) enum StoredMessage {
     /// The message, and when it expires.
     Content(Message, Option<Instant>),
-    /// The message has expired or been replaced or cancelled. If `back` is not 0, the entry is instead a cancellation,
-    /// and `back` is the distance in sequence numbers to the message that it cancels.
+    /// An entry without content. If `back` is 0, the message has expired or been replaced or cancelled. Otherwise the
+    /// entry is a cancellation, and `back` is the distance in sequence numbers to the message that it cancels.
     Withdrawn { id: MessageId, class: Class, back: u64 },
     /// The sender omitted the content, because it knew of no subscriber to the topic at or beyond this node.
     LeftOut { id: MessageId, class: Class, topic: TopicHash },
@@ -322,7 +322,8 @@ impl<'a> SendOptions<'a> {
 impl SendOptions<'_> {
     /// Maximum number of bytes that the options add to a message.
     pub(crate) fn wire_len(&self) -> usize {
-        // Order: a varint, a length and the short ids. Expiry: a varint below 2^32. Key: a length and the key.
+        // Ordering takes a varint, a length byte and the short ids. The expiry takes a varint below 2^32, and the key
+        // takes a length byte and the key itself.
         let order = if self.ordered { 10 + 1 + 4 * self.after.len() } else { 0 };
         self.expires.map_or(0, |_| 5) + self.key.map_or(0, |key| 1 + key.len()) + order
     }

@@ -160,9 +160,10 @@ pub(crate) enum Intent {
         /// The history index of the first message to write. Earlier messages were sent in previous packets.
         from: HistoryIndex,
     },
-    /// Sends the messages that a member requested in its progress report, followed by the next progress query.
+    /// Flow control: sends the messages that a member requested in its last progress report, and then queries the
+    /// member's progress again.
     FlowQuery(NodeId),
-    /// The response to a progress query.
+    /// Flow control: reports this node's progress in response to a `FlowQuery`.
     FlowReport(alloc::boxed::Box<(Identity, crate::wire::flow::Question)>),
     /// Parts of large payloads, and the related control messages.
     Bulk(bulk::Intent),
@@ -220,8 +221,8 @@ pub(crate) struct Broadcast<P> {
     answers_queued_since: Instant,
     /// Limits the rate at which missed messages are requested.
     pull_rate_limit: Pacing,
-    /// When this node last sent `Drop` to a member that mistook this node for a neighbour, and that member's index.
-    /// This avoids sending one `Drop` for every section of the same packet.
+    /// When this node last sent `Drop` to a member that mistook this node for a neighbour, and that member's index. It
+    /// is recorded so that a packet with several sections triggers only one `Drop`.
     last_rejected: Option<(Instant, MemberIndex)>,
     bulk: Bulk<P>,
     /// Received messages for the key-value store, which travel under a reserved topic.
@@ -447,7 +448,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
             }
             Intent::PayloadQuery(ids) => {
                 // Send the query as both `BODY_WANT` and `Status::Question`, because versions up to 0.1.2 respond to
-                // the latter only if it comes from a neighbour.
+                // `Status::Question` only if it comes from a neighbour.
                 _ = packet.section(tag::BODY_WANT, |w| ids.iter().take(MAX_WANTED).try_for_each(|id| id.write(w)));
                 Status::Question.write(&ids, packet);
             }

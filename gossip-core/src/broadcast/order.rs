@@ -157,8 +157,8 @@ impl<P: Peer> Broadcast<P> {
     /// Returns the messages that must be delivered before `message`, even though it does not list them as dependencies.
     ///
     /// Each message refers only to its immediate predecessor, and that chain breaks at a restart or at a message
-    /// without content. A message therefore never overtakes a buffered one from the same origin. If its predecessor's
-    /// content was omitted, it also waits for earlier missing messages.
+    /// without content. To preserve the order across such a break, a message always waits for earlier buffered messages
+    /// from the same origin. If its predecessor's content was omitted, it also waits for earlier missing messages.
     fn implicit_dependencies(&self, cx: &Cx<'_, P>, message: &Message) -> SmallVec<[ShortId; 1]> {
         let mut earlier: SmallVec<[ShortId; 1]> = SmallVec::new();
         earlier.extend(self.order.last_before(message.id));
@@ -246,8 +246,8 @@ impl<P: Peer> Broadcast<P> {
         if message.topic().first() != Some(&0) {
             cx.events.push(Event::Broadcast(message));
         } else if cfg!(feature = "kv") {
-            // One frame can contain many messages. Drop those over the memory budget; anti-entropy recovers their
-            // writes.
+            // One stream frame can contain many messages, so drop any that exceed the memory budget. Anti-entropy
+            // recovers the key-value writes that they carry.
             let waiting = || self.internal.iter().map(|waiting| waiting.len() + OVERHEAD).sum::<usize>();
             if cx.budget.is_set() && waiting() > cx.budget.value {
                 cx.stats.kv_postponed += 1;

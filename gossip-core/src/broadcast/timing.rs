@@ -25,7 +25,8 @@ pub(crate) fn propagation_time<P: Peer>(table: &Table<P>) -> Duration {
 }
 
 /// Returns the age at which anti-entropy starts to cover a message. This is `broadcast.announce_after`, doubled until
-/// it allows for propagation. Doubling makes most members choose the same value even though their RTTs differ.
+/// it is at least half of the propagation time. Doubling makes most members choose the same value even though their
+/// RTTs differ.
 pub(crate) fn settled_after<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let needed = propagation_time(cx.table) / 2;
     let mut after = cx.config.broadcast.announce_after;

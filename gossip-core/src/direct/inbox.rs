@@ -72,8 +72,8 @@ impl Inbox {
             *sender = Sender::new(from.generation, cx.now);
         }
         sender.heard = cx.now;
-        // A sequence number below the window cannot still be pending, because senders limit their outstanding range to
-        // the window size.
+        // Sequence numbers below the window count as duplicates. This is safe because senders limit their range of
+        // outstanding sequence numbers to the window size, so such a message cannot still be pending.
         if sender.window.contains(message.sequence) {
             cx.stats.direct_duplicates += 1;
             return Some(true);

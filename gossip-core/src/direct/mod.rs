@@ -44,7 +44,7 @@ const MAX_ANSWERS: usize = 4096;
 /// Maximum packet overhead: the packet header, the section header and the message's fields.
 const OVERHEAD: usize = 64;
 
-/// A packet to send. Its content is written when it is polled.
+/// A packet that is queued for sending. It is encoded when the driver polls for a packet.
 #[derive(Clone, Debug)]
 pub(crate) enum Intent {
     Message {
@@ -68,7 +68,7 @@ impl Urgency for Intent {
 /// State of the protocol for direct messages.
 #[derive(Debug)]
 pub(crate) struct DirectState<P> {
-    /// Acks are sent before messages, because delaying them causes retransmissions.
+    /// The queued acks. They are sent before messages, because delaying them causes retransmissions.
     answers: Intents<P, Intent>,
     delayed: DelayedAcks<P>,
     outbox: Outbox<P>,
@@ -144,7 +144,7 @@ impl<P: Peer> DirectState<P> {
         }
     }
 
-    /// Handles the ack of a ping that came over the stream lane.
+    /// Handles a ping ack that arrived over the stream lane.
     pub(crate) fn handle_ping_ack(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, number: u32) {
         self.outbox.handle_ping_ack(cx, from.sender.id, number);
     }

@@ -10,7 +10,8 @@ use crate::config::Config;
 use crate::lane::Lane;
 use crate::time::Instant;
 
-/// Memory overhead of a message: its slot, its intent, and a share of the per-receiver state.
+/// Memory overhead of a pending message, in bytes: its entry in the receiver's list, its entry in the send queue, and a
+/// share of the per-receiver state.
 pub(super) const PENDING_BYTES: usize = 384;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +20,8 @@ pub(super) enum Stage {
     Waiting,
     /// In the send queue, waiting for the transport.
     Queued,
-    /// In flight. A datagram is declared lost after this long without progress.
+    /// In flight, with its retransmission timeout. For a datagram that counts against the limit on bytes in flight, the
+    /// timer restarts whenever another such datagram is acked.
     Sent(Duration),
     /// A later transmission has been acked. Unless its own ack arrives, this message is declared lost at the given
     /// time.
@@ -41,8 +43,9 @@ pub(super) struct Pending {
     pub(super) deadline: Instant,
     pub(super) stage: Stage,
     pub(super) transmissions: u8,
-    /// Time of the last transmission. `order` is its position among all transmissions to this receiver.
+    /// Time of the last transmission.
     pub(super) sent_at: Instant,
+    /// The position of this message's last transmission among all transmissions to the receiver.
     pub(super) order: u64,
     /// Total bytes that had been delivered to the receiver at `sent_at`, for estimating the delivery rate.
     pub(super) delivered_before: usize,

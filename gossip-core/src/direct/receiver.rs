@@ -39,7 +39,8 @@ struct LaneState {
     in_flight: usize,
     /// When a message that counts against this lane's in-flight limit was last acked.
     progress_at: Instant,
-    /// The extended deadline for messages that are only waiting behind others.
+    /// The delivery deadline for messages that are delayed only by earlier messages on this lane. It is extended as
+    /// those earlier messages are acked.
     deadline: Instant,
 }
 
@@ -64,15 +65,16 @@ pub(super) struct Receiver {
     pub(super) timer: Option<Instant>,
     last_round: Round,
     lanes: [LaneState; 2],
-    /// Number of messages that bypass the limit on bytes in flight. `waiting` counts the messages in
-    /// [`Stage::Waiting`].
+    /// Number of messages that bypass the limit on bytes in flight.
     exempt: usize,
+    /// Number of messages in [`Stage::Waiting`].
     waiting: usize,
     transmissions: u64,
     /// Total bytes delivered, wrapping on overflow.
     delivered: usize,
-    /// When the last response arrived. `rejection` is set if it reported a full inbox.
+    /// When the last response arrived.
     answered_at: Instant,
+    /// Set if the last response reported a full inbox.
     rejection: Option<Undelivered>,
     /// The congestion window for datagrams. Messages on the stream rely on TCP's congestion control.
     limit: Limit,
@@ -182,8 +184,8 @@ impl Receiver {
         }
     }
 
-    /// Returns the error for a message whose deadline has passed. A message that was never sent inherits the error of
-    /// those ahead of it.
+    /// Returns the error for a message whose deadline has passed. A message that was never sent fails with `InboxFull`
+    /// if the receiver's last response reported a full inbox, and with `NoAnswer` otherwise.
     pub(super) fn overdue(&self, now: Instant, at: usize) -> Option<Undelivered> {
         let message = self.messages[at].as_ref()?;
         let rejection = if message.transmissions == 0 { self.rejection } else { message.rejection };
@@ -197,8 +199,8 @@ impl Receiver {
         Some(message.deadline.max(postponed))
     }
 
-    /// Queues the messages that fit into the window, and updates stall detection for frames. Call this after every
-    /// change.
+    /// Queues the messages that fit within the limit on bytes in flight, and updates stall detection for the stream
+    /// lane. Call this after every change to the receiver's state.
     pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, queue: &mut SendQueue<P>) {
         while let Some(None) = self.messages.front() {
             self.messages.pop_front();

@@ -17,9 +17,9 @@ use crate::time::Instant;
 
 #[derive(Debug)]
 pub(super) struct StallDetector {
-    /// When the wait for an ack started. `ahead` is the time needed to transfer the frames that other protocols had
-    /// already queued by then.
+    /// When the wait for an ack started.
     since: Instant,
+    /// The time needed to transfer the frames that other protocols had already queued when the wait started.
     ahead: Duration,
     pub(super) stalls_at: Instant,
     /// When to report the stall next.

@@ -21,6 +21,7 @@ use crate::wire::{Item as _, List, Writer, tag};
 
 /// Size of a section's tag and length prefix, in bytes.
 const SECTION_HEADER_LEN: usize = 3;
+/// Encoded size of a rumour's short id, counter and age, in bytes.
 const RUMOUR_LEN: usize = 6;
 /// Maximum number of rumours in a packet, which limits the space reserved for their counters.
 const MAX_BATCH: usize = 16;
@@ -35,8 +36,9 @@ pub(super) struct Median {
     /// Whether the rumour arrived in the current round. If so, its counter is not yet compared with those of other
     /// members.
     fresh: bool,
-    /// Number of partners in this round whose counter was at least as high as this node's. `lower` counts the others.
+    /// Number of partners in this round whose counter was at least as high as this node's.
     higher: u16,
+    /// Number of partners in this round whose counter was lower than this node's.
     lower: u16,
     /// Whether any partner has reported that the rumour is in its final rounds (state C).
     ending: bool,
@@ -119,7 +121,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Writes messages and then their counters. Rumours that do not fit go in a packet of their own.
+    /// Writes the messages that are being gossiped, followed by their counters. Rumours that do not fit are queued for
+    /// another packet.
     pub(in crate::broadcast) fn write_rumours(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -1,8 +1,8 @@
 //! Classic gossip algorithms, selected by `broadcast.mode`. They use neither the overlay nor the tree.
 //!
-//! `push` forwards each message a fixed number of times, or until enough receivers report it as a duplicate. `compare`
-//! pulls missing messages, and `median` combines push and pull using counters. All of them contact random members once
-//! per `broadcast.gossip_interval`, starting at a random offset.
+//! The `push` module forwards each message a fixed number of times, or until enough receivers report it as a duplicate.
+//! The `compare` module pulls missing messages, and the `median` module combines push and pull using counters. All of
+//! them contact random members once per `broadcast.gossip_interval`, starting at a random offset.
 
 mod compare;
 mod median;

@@ -64,8 +64,8 @@ impl PathEstimate {
         rtt.as_micros() as i64 - usual as i64
     }
 
-    /// Returns the retransmission timeout. The timeout is shorter under high loss, because a message would otherwise
-    /// wait for the full timeout, including the jitter margin, on most hops.
+    /// Returns the retransmission timeout. It is shorter under high loss, because a message then needs a retransmission
+    /// on most hops and would otherwise wait for the full timeout, including the jitter margin, each time.
     pub(crate) fn retry_after(&self, is_lossy: bool) -> Duration {
         if is_lossy { self.path.short_timeout() } else { self.timeout() }
     }

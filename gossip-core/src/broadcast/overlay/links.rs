@@ -47,8 +47,9 @@ pub(crate) struct Link<P> {
     pub(crate) measured: Instant,
     /// The liveness check in progress, if any.
     pub(crate) check: Option<Attempts>,
-    /// The last routing update (*advert*) from the neighbour, received at `advert_at`.
+    /// The last routing update (*advert*) from the neighbour.
     pub(crate) advert: Option<Advert>,
+    /// When `advert` was received.
     pub(crate) advert_at: Instant,
     /// The last advert sent to the neighbour. Set this to `None` to send the next advert even if nothing has changed.
     pub(crate) last_sent: Option<Advert>,
@@ -61,9 +62,10 @@ pub(crate) struct Link<P> {
     pub(crate) child: bool,
     pub(crate) penalty: Penalty,
     pub(crate) outbox: Outbox,
-    /// The topics that members on the far side of the link subscribe to. `advertised_topics` holds the topics that this
-    /// node last advertised for its own side. If that is `None`, the neighbour assumes all topics.
+    /// The topics that members on the far side of the link subscribe to.
     pub(crate) wanted: Interests,
+    /// The topics that this node last advertised for its own side of the link. If this is `None`, the neighbour assumes
+    /// all topics.
     pub(crate) advertised_topics: Option<Interests>,
 }
 

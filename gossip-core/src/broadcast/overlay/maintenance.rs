@@ -18,14 +18,16 @@ use crate::wire::overlay::LinkKind;
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between batches of RTT probes, until enough members have been measured.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(200);
+/// Number of RTT probes in each batch.
 const PROBE_BATCH: usize = 4;
 /// Number of members to measure before choosing the first nearby neighbours.
 const MIN_MEASURED: usize = 8;
 /// How long a node may have no route to the root before it requests an extra link, as a multiple of its slowest link's
 /// timeout. The extra link helps if all current neighbours have lost their routes too.
 pub(crate) const NO_ROUTE_TIMEOUTS: u32 = 2;
-/// How long fast repair lasts after a link is lost. During this time the node asks two members for each missing link
-/// instead of one, because the same failure may have affected them too.
+/// How long the node replaces links more aggressively after losing one. During this time it asks two members for each
+/// missing link instead of one, because the failure that broke the link may also have affected the members that it
+/// asks.
 const FAST_REPAIR_TIME: Duration = Duration::from_secs(2);
 /// How long a node that is attached to the tree searches for more links before the search slows down.
 const FAST_SEEK_TIME: Duration = Duration::from_secs(20);
@@ -117,7 +119,8 @@ impl<P: Peer> Broadcast<P> {
     fn measure(&mut self, cx: &mut Cx<'_, P>, others: usize) -> bool {
         let goal = cx.config.broadcast.candidates.min(others.saturating_sub(self.links.len()));
         let measuring = self.overlay.measured < goal;
-        // Keep probing occasionally after reaching the goal, because members join and paths change.
+        // Keep probing occasionally even after enough members have been measured, because members join and paths
+        // change.
         if !measuring && cx.now < self.overlay.idle.next_after(self.overlay.measured_at) {
             return false;
         }
@@ -135,7 +138,8 @@ impl<P: Peer> Broadcast<P> {
         self.links.find(row).is_some() || self.overlay.requests.iter().any(|request| request.row == row)
     }
 
-    /// Requests missing links, and releases or replaces others. Returns whether more links are still needed.
+    /// Requests missing links, releases surplus links and replaces slow ones. Returns whether more links are still
+    /// needed.
     fn seek(&mut self, cx: &mut Cx<'_, P>, others: usize) -> bool {
         let wanted = |reason| {
             let held = self.links.iter().filter(|(_, link)| link.local_reason == Some(reason)).count();
@@ -145,7 +149,8 @@ impl<P: Peer> Broadcast<P> {
         let (near, asked_near) = wanted(LinkReason::Near);
         let (random, asked_random) = wanted(LinkReason::Random);
         let free = others.saturating_sub(self.links.len());
-        // A node without neighbours asks two random members concurrently.
+        // A node that has had no route to the root for a while wants one extra random link. A node without neighbours
+        // asks two random members concurrently.
         let lost = self
             .tree
             .lost_since()
@@ -198,8 +203,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Requests a link to a candidate whose RTT is clearly lower than that of the slowest neighbour that was chosen for
-    /// its low RTT.
+    /// Tries to replace the slowest of the links that were chosen for their low RTT, by requesting a link to a
+    /// candidate with a clearly lower RTT.
     fn replace_slowest(&mut self, cx: &mut Cx<'_, P>) {
         let Some((_, length)) = self.longest(LinkReason::Near, Slots::default()) else { return };
         let shorter = |one: &&Candidate| one.rtt + MIN_RTT_GAIN < length * 4 / 5;

@@ -30,14 +30,15 @@ use crate::wire::overlay::{LinkKind, LinkSection};
 const MAX_CANDIDATES: usize = 16;
 /// Maximum number of outstanding RTT probes and link requests.
 pub(crate) const MAX_REQUESTS: usize = 16;
-/// How long the network is considered lossy after a link check needed a retry. Checks get `EXTRA_ATTEMPTS` more
-/// attempts during this time.
+/// How long the network is considered lossy after a link check needed a retry.
 const LOSSY_PERIOD: Duration = Duration::from_secs(5);
+/// Number of additional attempts that a link check gets while the network is considered lossy.
 const EXTRA_ATTEMPTS: u32 = 3;
 /// Number of `Drop` messages sent to an unresponsive neighbour. Several are needed because, if the neighbour is alive,
 /// the path must be lossy. A child that received none of them would keep waiting for pushes from this node.
 const DROP_COPIES: usize = 3;
-/// Once this many link control messages are queued, the queue is cleared if the transport is not draining it.
+/// Length at which the queue of link control messages is cleared, provided that it has not been empty for longer than
+/// `membership.probe_timeout`.
 const LONG_QUEUE: usize = 16;
 
 /// A member whose RTT has been measured, and that may become a neighbour.
@@ -75,11 +76,12 @@ pub(crate) struct Overlay {
     /// Number of members whose RTT has been measured so far.
     pub(crate) measured: usize,
     pub(crate) next_maintenance: Instant,
-    /// The earliest time at which maintenance may run when another timer fires. Running it early saves a wake-up.
+    /// The earliest time at which maintenance may run. If another timer fires between this time and `next_maintenance`,
+    /// running maintenance then saves a wake-up.
     early_maintenance: Instant,
     measured_at: Instant,
     pub(crate) idle: idle::IdleTimer,
-    /// Number of unanswered membership pings at the last check.
+    /// The count of unanswered membership pings when it was last read. A change reveals new probe losses.
     pub(crate) misses: u64,
     /// When a link was last lost.
     pub(crate) lost_link: Option<Instant>,
@@ -89,7 +91,7 @@ pub(crate) struct Overlay {
     queued_since: Instant,
     /// Number of consecutive attempts that timed out.
     unanswered: u32,
-    /// Number of requests rejected since one was accepted or a link was lost.
+    /// Number of link requests that members have rejected. It resets when a request is accepted or a link is lost.
     refused: u32,
     /// When this node started looking for more links.
     seeking_since: Option<Instant>,
@@ -427,7 +429,8 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn retry_checks(&mut self, cx: &mut Cx<'_, P>) {
         let lossy = self.overlay.late_answer.is_some_and(|at| cx.now < at + LOSSY_PERIOD);
         let enough = cx.table.loss.significant_streak() + if lossy { EXTRA_ATTEMPTS } else { 0 };
-        // Responses may be queued behind large payloads, and replacing the link would only add more traffic.
+        // Allow extra time for the last attempt while large payloads are being transferred. The response may be queued
+        // behind them, and replacing the link would only add more traffic.
         let queue = if self.bulk.is_busy() { cx.uplink.backlog.room(cx.now) } else { Duration::ZERO };
         for slot in self.links.all().iter() {
             let Some(link) = self.links.get_mut(slot) else { continue };

@@ -25,8 +25,9 @@ impl RateLimit {
         (self.next > now).then_some(self.next)
     }
 
-    /// Records a sent message. The `first` argument is the minimum delay before the next one, which avoids reordering.
-    /// If `counts` is false, the backoff does not grow. Pass false only for messages whose number is bounded.
+    /// Records a sent message. `first` is the minimum delay before the next message, which keeps the two from being
+    /// reordered in transit. If `counts` is false, the backoff does not grow, so pass false only for messages whose
+    /// total number is bounded.
     pub(crate) fn sent(&mut self, now: Instant, first: Duration, counts: bool) {
         if !counts {
             self.next = now + first;

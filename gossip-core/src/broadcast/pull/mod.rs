@@ -4,8 +4,8 @@
 //! *digests*, which list a range of sequence numbers for each origin (see [`walk`]). Each side then pulls the messages
 //! that it is missing.
 //!
-//! Only settled messages are compared. A *full response* has [`MAX_PULLED`] messages, the most that one pull can
-//! return.
+//! Only settled messages, which are old enough to have reached all members, are compared. A *full response* has
+//! [`MAX_PULLED`] messages, the most that one pull can return.
 //!
 //! See [`crate::broadcast`] for the terms, [`crate::membership`] for short names, and [`crate::protocol::Cx`] for `cx`.
 
@@ -185,7 +185,8 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// If this node is overloaded, removes messages from `requested` that are already queued for another member. That
-    /// member will offer them to its neighbours once it has received them.
+    /// member will offer them to its neighbours once it has received them, so they spread without a second copy from
+    /// this node.
     fn skip_already_queued(&mut self, now: Instant, requested: &mut SmallVec<[HistoryIndex; 4]>) {
         let queue = self.intents.queue_of(Lane::Datagram, &Intent::Messages(SmallVec::new()));
         let answers =
@@ -201,7 +202,7 @@ impl<P: Peer> Broadcast<P> {
     /// Removes the messages in `requested` from the responses that are already queued for `member`, to avoid sending
     /// them twice. Also limits the remaining queued messages to one full response.
     ///
-    /// Truncating is safe, because the member would get the remaining messages elsewhere before this node could send
+    /// Truncating is safe, because the member would get the dropped messages elsewhere before this node could send
     /// them.
     fn trim_queued_responses(&mut self, member: &P, requested: &[HistoryIndex]) {
         let mut room = MAX_PULLED;

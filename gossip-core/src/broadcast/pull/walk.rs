@@ -52,11 +52,13 @@ pub(in crate::broadcast) struct Walk<P> {
     /// The message at which the digest comparison resumes. `None` on the first page, and while no comparison is in
     /// progress.
     position: Option<MessageId>,
-    /// The member from which a page was requested. `token` identifies the request.
+    /// The member from which a page was requested.
     peer: Option<P>,
+    /// Identifies the latest page request, so that its response can be recognised.
     token: u8,
-    /// When the page was requested. The request times out at `lost_at`.
+    /// When the page was requested.
     asked_at: Instant,
+    /// When the page request times out.
     lost_at: Instant,
     /// The first publisher that did not fit into the last digest page that this node sent for its own comparison.
     own_rest: Option<Identity>,
@@ -91,9 +93,9 @@ impl<P: Peer> Walk<P> {
 
     /// Returns the earliest time at which a mismatch may start or resume a walk.
     ///
-    /// Messages in flight also cause mismatches. Each page that reveals no missing message therefore extends the delay,
-    /// so that the cost of walks does not depend on the number of origins. Some mismatches cannot be repaired at all,
-    /// so unproductive walks back off exponentially (Trickle, RFC 6206).
+    /// Messages in flight also cause mismatches, so a walk may find nothing to pull. Each page that reveals no missing
+    /// message extends the delay, so that the bandwidth spent on walks does not grow with the number of origins. Some
+    /// mismatches cannot be repaired at all, so unproductive walks also back off exponentially (Trickle, RFC 6206).
     fn next_at(&self, cx: &Cx<'_, P>) -> Instant {
         if self.position.is_some() {
             return self.lost_at;
@@ -129,7 +131,7 @@ impl<P: Peer> Broadcast<P> {
         }
         let mismatch_age = cx.now.since(*self.walk.mismatch_since.get_or_insert(cx.now));
         let settled_after = timing::settled_after(cx);
-        // Members change their fingerprints at slightly different times.
+        // Members update their fingerprints at slightly different times, so a recent mismatch may resolve itself.
         let may_be_skew =
             mismatch_age < timing::skew(settled_after) && !self.log.is_steady(cx.now, &Retention::new(cx));
         if mismatch_age > settled_after * MISMATCH_LIFETIME_FACTOR {
@@ -172,8 +174,8 @@ impl<P: Peer> Broadcast<P> {
         if self.was_member_at(cx.now.saturating_sub(AGE_UNIT * u32::from(age))) {
             self.walk.lost_at = self.walk.lost_at.max(silent_at);
         } else {
-            // A joining node needs its bandwidth for the key-value store, so pull only one batch of older messages per
-            // probe.
+            // The message was published before this node joined. A joining node needs its bandwidth for the key-value
+            // store, so pull only one batch of such messages per membership probe.
             self.walk.peer = None;
             self.walk.lost_at = silent_at;
         }
@@ -204,7 +206,8 @@ impl<P: Peer> Broadcast<P> {
         let last = page.entries().last().filter(|_| has_more);
         let rest = last.map(|last| after(last.origin));
 
-        // The next page starts where the shorter of the two pages ended.
+        // Ignore the entries beyond the end of this node's own page. The next page starts where the shorter of the two
+        // pages ended, so it covers them.
         let own_rest = self.walk.own_rest;
         let entries = &mut page.entries().take_while(|entry| own_rest.is_none_or(|rest| entry.origin < rest));
         if let Some(request) = self.request_missing(cx, from, entries, self.walk.position) {

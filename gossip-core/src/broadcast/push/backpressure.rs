@@ -11,8 +11,9 @@ use crate::protocol::Cx;
 use crate::stats::{BroadcastQueues, Fill};
 use crate::wire::broadcast::Class;
 
-/// Bounds on the retry delay suggested to the application.
+/// Minimum retry delay that is suggested to the application.
 const MIN_RETRY_AFTER: Duration = Duration::from_millis(10);
+/// Maximum retry delay that is suggested to the application.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(1);
 
 impl<P: Peer> Broadcast<P> {

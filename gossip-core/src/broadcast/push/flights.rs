@@ -19,11 +19,12 @@ use crate::stats::Fill;
 use crate::time::{Instant, earliest};
 use crate::wire::broadcast::ShortId;
 
-/// Maximum number of tracked messages. Beyond this, the node stops waiting for acks of the oldest.
+/// Maximum number of tracked messages. At the limit, the node stops waiting for acks of the oldest message.
 const MAX_FLIGHTS: usize = 8192;
-/// The message rate counts as high while this many messages arrive within [`BUSY_PERIOD`]. Acks are then delayed, so
-/// that several can share a packet.
+/// The message rate counts as high if at least this many messages have arrived within the last [`BUSY_PERIOD`]. Acks
+/// are then delayed, so that several can share a packet.
 const BUSY_MESSAGE_COUNT: usize = 4;
+/// Period over which messages are counted to decide whether the message rate is high.
 const BUSY_PERIOD: Duration = Duration::from_millis(20);
 
 /// A message that was received or sent recently.
@@ -84,11 +85,13 @@ pub(crate) struct AckTimer {
 
 #[derive(Debug)]
 pub(crate) struct Flights {
-    /// One entry per recent message, in history order. `first` is the history index of the oldest.
+    /// One entry per recent message, in history order.
     flights: VecDeque<Flight>,
+    /// The history index of the oldest entry in `flights`.
     first: HistoryIndex,
-    /// The links that have delayed acks. The next field is the time at which to send those acks.
+    /// The links whose queued acks, or messages without content, are being delayed so that they can share a packet.
     pub(crate) delayed_ack_links: Slots,
+    /// When to flush the send queues of the links in `delayed_ack_links`.
     pub(crate) delayed_acks_due: Option<Instant>,
     pub(crate) ack_timers: BinaryHeap<Reverse<AckTimer>>,
     pub(crate) window: SendWindow,
@@ -225,7 +228,7 @@ impl Flights {
         self.ack_timers.push(Reverse(AckTimer { at, index, slot, bytes_ahead: 0 }));
     }
 
-    /// Discards the earliest timers if their acks have arrived, to avoid needless wake-ups.
+    /// Discards timers from the front of the queue whose acks have already arrived, to avoid needless wake-ups.
     pub(crate) fn stop_answered_timers(&mut self) {
         while let Some(Reverse(AckTimer { index, slot, .. })) = self.ack_timers.peek().copied() {
             if self.get_mut(index).is_some_and(|flight| flight.pending.contains(slot)) {

@@ -22,16 +22,18 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// After a message is lost, the minimum interval between announcement rounds ([`ROUND_INTERVAL`]) is waived for this
 /// long.
 const LOSS_MEMORY: Duration = Duration::from_secs(5);
-/// Minimum announcement delay under load, when queueing delay exceeds network latency.
+/// Minimum delay before a message is announced under high load. The delay cannot be derived from the RTT alone, because
+/// queueing delay then exceeds network latency.
 const LOADED_DELAY: Duration = Duration::from_secs(3);
-/// Maximum number of recent messages to query a new neighbour about. `MAX_RECENT_LOADED` applies under load.
+/// Maximum number of recent messages to query a new neighbour or child about.
 const MAX_RECENT: usize = 64;
+/// Replaces `MAX_RECENT` under high load.
 const MAX_RECENT_LOADED: usize = 512;
 /// Minimum propagation time assumed under load.
 const LOADED_TRANSIT_TIME: Duration = Duration::from_secs(1);
-/// Maximum number of messages to track that have been announced but have not arrived. `MAX_MISSING_PER_LINK` limits how
-/// many of them any one neighbour can add.
+/// Maximum number of missing messages to track. A message is missing if it has been announced but has not arrived.
 pub(crate) const MAX_MISSING: usize = 1024;
+/// Maximum number of tracked missing messages that any one neighbour can add.
 const MAX_MISSING_PER_LINK: usize = 256;
 /// Maximum number of announcers that are remembered for one message.
 const MAX_ANNOUNCERS: usize = 4;
@@ -57,9 +59,9 @@ struct Announcer {
 #[derive(Debug)]
 pub(crate) struct Lazy {
     announce_at: Option<Instant>,
-    /// The earliest time for the next announcement round. Until `lossy_until`, there is no minimum interval between
-    /// rounds.
+    /// The earliest time for the next announcement round.
     pause_ends: Instant,
+    /// Until this time, there is no minimum interval between announcement rounds, because a message was recently lost.
     lossy_until: Instant,
     missing: BTreeMap<ShortId, Missing>,
     missing_per_link: [u16; MAX_LINKS],
@@ -141,8 +143,9 @@ impl Missing {
         is_added
     }
 
-    /// Starts a round of requests for the message, and returns the neighbours to ask, preferring the least tried and
-    /// then the nearest. The round uses the shortest of their timeouts, so that a slow link does not delay a fast one.
+    /// Starts a round of requests for the message, and returns the neighbours to ask. It prefers the neighbours that
+    /// have been asked least often, and then the nearest. The round uses the shortest timeout of the chosen neighbours,
+    /// so that a slow link does not delay a fast one.
     fn begin_round(&mut self, now: Instant, timeout_of: impl Fn(LinkSlot) -> Duration) -> SmallVec<[LinkSlot; 2]> {
         // After the first timeout, ask two neighbours at a time.
         let count = if self.rounds == 0 { 1 } else { 2 };
@@ -232,8 +235,8 @@ impl<P: Peer> Broadcast<P> {
         self.send_recent_ids(cx, slot, timing::recent(cx), tag::ASK);
     }
 
-    /// Asks a new child whether it has the messages that are in transit. While it was changing parents, it may not have
-    /// received them from either parent.
+    /// Asks a new child whether it has the messages that are still propagating. The child may have missed them while it
+    /// was switching parents, if neither the old parent nor the new one pushed them.
     pub(in crate::broadcast) fn ask_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let age = timing::propagation_time(cx.table).max(if self.tree.load.is_high() {
             LOADED_TRANSIT_TIME
@@ -293,7 +296,8 @@ impl<P: Peer> Broadcast<P> {
         if let Some(missing) = lazy.missing.get_mut(&id) {
             let is_new = missing.add_announcer(slot);
             if let Some(link) = self.links.get(slot).filter(|_| is_new && missing.rounds > 0) {
-                // Ask this neighbour soon. The backoff came from requests to other neighbours, so it should not apply.
+                // Ask this neighbour soon. The current backoff results from unanswered requests to other neighbours, so
+                // it should not delay a request to this one.
                 missing.due = missing.due.min(cx.now + link.path.timeout());
             }
             if asks && missing.rounds == 0 {

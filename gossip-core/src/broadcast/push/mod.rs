@@ -67,8 +67,8 @@ impl<P: Peer> Broadcast<P> {
         let is_congested = self.flights.window.is_congested();
         self.tree.dirty |= self.tree.load.count(cx.now, no_neighbour_has_it, is_congested, self.links.len());
         let branches = self.tree.branches(&self.links);
-        // Also check the uplink directly, because counting messages misses large payloads, and a low message rate can
-        // still saturate a slow uplink.
+        // Also check the uplink directly, because the message count does not reflect large payloads, and a low message
+        // rate can still saturate a slow uplink.
         let is_payload_queued = self.bulk.is_busy() && cx.uplink.backlog.is_nearly_full(cx.now);
         if is_payload_queued || cx.uplink.limit(cx.now).is_some() {
             self.tree.dirty |= self.tree.load.on_uplink_full(cx.now, branches.len());
@@ -209,7 +209,7 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         if self.intents.is_full(Lane::Datagram) {
-            // The queue of outgoing packets is full. The outbox is sent with the next packet for this link.
+            // The queue of outgoing packets is full, so the outbox has to wait until this link is flushed again.
             return;
         }
         if !core::mem::replace(&mut link.outbox.queued, true) {
@@ -298,8 +298,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Updates the link and uplink estimates from an expected ack, then sends any messages that now fit into the send
-    /// window.
+    /// Handles an ack that was pending. Updates the estimates for the link and the uplink, and then sends any messages
+    /// that now fit into the send window.
     #[inline]
     fn on_awaited_ack(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, index: HistoryIndex) {
         let Some(link) = self.links.get_mut(slot) else { return };
@@ -312,7 +312,8 @@ impl<P: Peer> Broadcast<P> {
             link.path.sample_queue(rtt);
         }
 
-        // After a retransmission, an ack could belong to either copy (Karn and Partridge, SIGCOMM 1987).
+        // Sample the RTT only if the message was sent once, because after a retransmission the ack could belong to
+        // either copy (Karn and Partridge, SIGCOMM 1987).
         let Some(flight) = self.flights.get_mut(index) else { return };
         let was_sent_once = flight.attempts[usize::from(slot)] == 1 && flight.grafts[usize::from(slot)] == 0;
         // The message's age is a valid RTT sample only if the message did not wait in the outbox.

@@ -53,7 +53,8 @@ impl Retransmissions {
         self.is_measured = true;
     }
 
-    /// Records a retransmission or query. On the second attempt, `first` is the time of the original transmission.
+    /// Records a retransmission, or a query whether the message arrived. To start tracking a message, pass the time of
+    /// its original transmission as `first`. With `None`, only a message that is already tracked is updated.
     pub(crate) fn record_attempt(&mut self, now: Instant, index: HistoryIndex, slot: LinkSlot, first: Option<Instant>) {
         if let Some(first) = first {
             self.last.truncate(MAX_REMEMBERED - 1);
@@ -65,8 +66,9 @@ impl Retransmissions {
 
     /// Returns a lower bound on an ack's RTT if the ack shows that the timeout was too short.
     ///
-    /// An ack that arrives sooner than the minimum RTT must belong to the previous attempt (the Eifel algorithm, RFC
-    /// 3522, uses timestamps for this). An ack that is late even for the last attempt was delayed in a queue.
+    /// An ack that arrives less than the minimum RTT after the last attempt must belong to the previous attempt (the
+    /// Eifel algorithm, RFC 3522, uses timestamps for this). An ack that arrives more than a timeout after the last
+    /// attempt was delayed in a queue.
     pub(crate) fn detect_spurious_timeout(
         &mut self,
         now: Instant,

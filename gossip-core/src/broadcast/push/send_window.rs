@@ -15,7 +15,9 @@ use crate::time::Instant;
 const TARGET_DELAY: Duration = Duration::from_millis(25);
 /// Initial window size, in bytes of messages.
 const INITIAL_WINDOW: u32 = 128 << 10;
+/// Minimum window size, in bytes.
 const MIN_WINDOW: u32 = 32 << 10;
+/// Maximum window size, in bytes.
 const MAX_WINDOW: u32 = 16 << 20;
 /// Interval between window adjustments.
 const ADJUST_INTERVAL: Duration = Duration::from_millis(25);
@@ -29,7 +31,7 @@ struct LinkPath {
     in_flight: u32,
     /// The message being timed, its send time, and the number of bytes queued on the uplink at that time.
     timed: Option<(HistoryIndex, Instant, u64)>,
-    /// Shortest round trip in the current interval, and in the previous one.
+    /// Minimum RTT in the current `BASE_RTT_INTERVAL`, and in the previous one.
     base: [Duration; 2],
     limit: Limit,
     sensor: QueueSensor,
@@ -55,14 +57,16 @@ pub(crate) struct SendWindow {
     paths: [LinkPath; MAX_LINKS],
     /// Neighbours that are blocked by the window.
     waiting: Slots,
-    /// Start of the current interval. The next three fields hold its minimum delay, its peak bytes in flight, and
-    /// whether the window was ever full.
+    /// Start of the current adjustment interval.
     interval_start: Instant,
+    /// Minimum queueing delay in the current interval.
     late: Option<Duration>,
+    /// Peak number of bytes in flight in the current interval.
     most: u32,
+    /// Whether the window has blocked a message in the current interval.
     was_full: bool,
     base_since: Instant,
-    /// Whether the delay exceeded the target in the last interval.
+    /// Whether the queueing delay exceeded the target in the last adjustment interval.
     is_congested: bool,
 }
 
@@ -103,7 +107,7 @@ impl SendWindow {
         room
     }
 
-    /// Takes the set of blocked neighbours, unless the window is still full.
+    /// Returns and clears the set of blocked neighbours. Returns an empty set if the window is still full.
     pub(crate) fn take_waiting(&mut self) -> Slots {
         if self.in_flight < self.limit { core::mem::take(&mut self.waiting) } else { Slots::default() }
     }

@@ -36,9 +36,9 @@ pub(crate) struct Topics {
     own: Interests,
     /// Whether this node or a neighbour has ever restricted its topics. Until then, no subscriptions are advertised.
     pub(crate) active: bool,
-    /// Whether the advertised topics need to be recomputed. `branches` holds the downstream links at the time of the
-    /// last computation.
+    /// Whether the advertised topics need to be recomputed.
     pub(crate) changed: bool,
+    /// The downstream links at the time when the advertised topics were last computed.
     branches: Slots,
     /// The topics that the sender of the current packet subscribes to. The response omits the content of other topics.
     response_filter: Option<(Instant, Option<MemberIndex>, Interests)>,
@@ -168,7 +168,7 @@ impl<P: Peer> Broadcast<P> {
             let Some(link) = self.links.get_mut(slot) else { continue };
             if link.advertised_topics.as_ref().unwrap_or(&Interests::All) != &wanted {
                 link.advertised_topics = Some(wanted);
-                // Subscriptions are sent with the next advert, and repeated in every round.
+                // Subscriptions are sent with the next advert, and repeated whenever the root refreshes the tree.
                 link.last_sent = None;
                 self.tree.dirty = true;
             }

@@ -1,8 +1,8 @@
 //! Load balancing in the broadcast tree.
 //!
-//! A node under sustained load limits its number of children, so that no uplink carries far more than the others. It
-//! adds a *penalty* to the distance that it advertises to the other neighbours (link costs are arbitrary: RFC 8966
-//! §3.5.2), and requests a new round in which they can switch parents. Light traffic does not affect the tree.
+//! A node under sustained load limits its number of children, so that no uplink carries far more traffic than the
+//! others. To shed children, it adds a *penalty* to the distance that it advertises (RFC 8966 §3.5.2 allows arbitrary
+//! link costs), and requests a new round in which they can switch parents. Light traffic does not affect the tree.
 
 use core::time::Duration;
 
@@ -20,8 +20,8 @@ use crate::time::{Instant, earliest};
 const LOAD_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of messages that makes an interval busy.
 const BUSY_MESSAGES: u16 = 10;
-/// Number of consecutive busy intervals that counts as high load. A single simultaneous broadcast from all members ends
-/// sooner.
+/// Number of consecutive busy intervals that counts as high load. The burst that results when all members publish one
+/// message at the same time is shorter than this, so it does not count.
 const BUSY_INTERVALS: u8 = 4;
 /// High load ends after this long without a busy interval.
 const LOAD_COOLDOWN: Duration = Duration::from_secs(5);
@@ -30,23 +30,26 @@ const LOAD_COOLDOWN: Duration = Duration::from_secs(5);
 const COPIES: usize = 3;
 /// If more bytes than this are queued for neighbours, a node under load sheds one more child.
 const BACKLOG: usize = 128 << 10;
-/// Extra distance that an overloaded node advertises for each excess child, to make children choose another parent. The
-/// last child that is still within the limit is penalised by a quarter of this amount.
+/// Unit of the extra distance that an overloaded node advertises to make children choose another parent. The last child
+/// within the limit is penalised by a quarter of a step. The first child over the limit is penalised by two steps, and
+/// each later child by one step more.
 const PENALTY_STEP: u32 = (20_000 / UNIT) as u32;
 /// Delay before an overloaded node first asks the root to rebalance the tree, so that other nodes can detect the load
 /// too.
 const SEEN_BY_ALL: Duration = Duration::from_millis(20);
-/// Bounds on the interval between requests for the root to rebalance the tree.
+/// Initial interval between an overloaded node's requests for the root to rebalance the tree.
 const MIN_ROUND_WAIT: Duration = Duration::from_millis(300);
+/// Maximum interval between requests to rebalance the tree. The interval doubles with each request.
 const MAX_ROUND_WAIT: Duration = Duration::from_secs(8);
 
 /// Recent load of a node.
 #[derive(Debug, Default)]
 pub(crate) struct Load {
-    /// Start of the current interval. `count` is the number of messages in this interval, and `originated` is how many
-    /// of them did not arrive over a link.
+    /// Start of the current interval.
     interval_start: Instant,
+    /// Number of messages in the current interval.
     count: u16,
+    /// Number of messages in the current interval that entered the tree at this node instead of arriving over a link.
     originated: u16,
     /// Number of consecutive busy intervals before the current one.
     busy_intervals: u8,
@@ -55,8 +58,9 @@ pub(crate) struct Load {
     /// When the current period of high load ends, if there is one.
     until: Option<Instant>,
     pub(crate) uplink: CopyTime,
-    /// When to next ask the root to rebalance the tree, and how long to wait after that request.
+    /// When to next ask the root to rebalance the tree.
     rebalance_at: Option<Instant>,
+    /// The interval between the request at `rebalance_at` and the one after it.
     wait: Duration,
 }
 
@@ -173,9 +177,12 @@ impl<P: Peer> Broadcast<P> {
 
     /// Updates the penalties advertised to neighbours under load.
     ///
-    /// Penalties change only with a new round. Otherwise every child that joined or left would change the others'
-    /// distances and cause more churn, and within a round a child could not switch to its preferred parent anyway. A
-    /// child that stays despite its penalty has no alternative, so it is ranked ahead of the others from then on.
+    /// Penalties change only with a new round. Otherwise every child that joined or left would change the other
+    /// children's distances and cause more churn. Within a round, a child could not switch to its preferred parent
+    /// anyway.
+    ///
+    /// A child that stays despite its penalty has no other parent to choose. From then on it is ranked first, so that
+    /// the penalties fall on the other children.
     pub(in crate::broadcast) fn update_penalties(&mut self, now: Instant, is_new_round: bool) {
         let Some(max_children) = self.max_children(now) else {
             self.links.iter_mut().for_each(|(_, link)| link.penalty = Penalty::default());

@@ -10,8 +10,8 @@
 //!
 //! One advert can trigger updates to all of its receiver's neighbours, so adverts could multiply without bound.
 //! [`RateLimit`] prevents such storms for any input and packet order: the interval between adverts on a link doubles
-//! each time, and only the latest state is sent. Only rounds reach all members. The root rate-limits them in the same
-//! way, and load penalties change only with a new round.
+//! each time, and only the latest state is sent. A new round is the only change that propagates to all members. The
+//! root rate-limits rounds in the same way, and load penalties change only with a new round.
 //!
 //! The advert to a new parent bypasses the rate limit, because the parent pushes nothing until it receives that advert.
 //! Each received advert triggers at most one such advert, so they cannot multiply.
@@ -36,11 +36,10 @@ use crate::time::Instant;
 use crate::wire::overlay::Advert;
 
 /// Initial interval between the rounds (tree recomputations) that the root starts on request. The interval then backs
-/// off exponentially. This and the next two constants are multiples of the slowest link's timeout, so that they adapt
-/// to the network.
+/// off exponentially. It is a multiple of the slowest link's timeout, so that it adapts to the network.
 const MIN_ROUND_INTERVAL: u32 = 2;
-/// How long a node with neighbours waits to learn of a better root before claiming to be the root itself. The member
-/// with the lowest short name (identity hash) wins.
+/// How long a node with neighbours waits to learn of a better root before claiming to be the root itself, as a multiple
+/// of the slowest link's timeout. The member with the lowest short name (identity hash) wins.
 const ROOT_CLAIM_DELAY: u32 = 4;
 /// How long the parent's round number may lag behind that of other neighbours before this node stops preferring it, as
 /// a multiple of the slowest link's timeout.
@@ -53,8 +52,8 @@ const MAX_ROUNDS_AHEAD: u16 = 1 << 14;
 const ROOT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Fixed cost added to each hop's latency, in distance units.
 const HOP_COST: u32 = 4;
-/// Minimum cluster size at which the tree is optimised for fewer hops. The shortcut to the root costs two extra copies
-/// of each message, which is at most 2 % overhead at this size.
+/// Minimum cluster size at which the tree is optimised for fewer hops. From this size on, publishers also send their
+/// messages directly to the root. That costs two extra copies of each message, which is at most 2 % overhead.
 pub(crate) const MANY_MEMBERS: usize = 100;
 /// Unit of distances, in microseconds.
 pub(crate) const UNIT: u128 = 64;
@@ -75,10 +74,11 @@ pub(crate) struct Tree {
     /// The newest round in which this node had a route, and its minimum distance to the root during that round (Babel's
     /// feasibility distance). A neighbour with a smaller distance cannot be a descendant of this node.
     feasible: (u16, u32),
-    /// The number of the last round that this node started as the root. `last_round` holds its start time, and
-    /// `next_round` the time at which the next one is due.
+    /// The number of the last round that this node started as the root.
     own_round: u16,
+    /// When this node last started a round as the root.
     last_round: Instant,
+    /// When the next round is due, if this node is the root.
     next_round: Instant,
     /// When the parent fell behind the newest round known to other neighbours.
     stale_since: Option<Instant>,
@@ -115,7 +115,7 @@ fn is_ahead(a: u16, b: u16) -> bool {
 
 /// Returns the cost of a link. It is doubled between zones, because cross-zone traffic is often billed.
 fn link_cost<P: Peer>(table: &Table<P>, link: &Link<P>) -> u32 {
-    // Jitter delays a message at every hop, so weight it as in a retransmission timeout (RFC 6298 §2). Ignore it in
+    // Jitter delays a message at every hop, so weight it as in a retransmission timeout (RFC 6298 §2). Ignore jitter in
     // small clusters, where there are few hops to save and every change of parent delays messages.
     let jitter = if table.live().len() >= MANY_MEMBERS { table.typical_jitter() } else { Duration::ZERO };
     let round_trip = link.path.shortest + jitter * 4;
@@ -318,7 +318,8 @@ impl<P: Peer> Broadcast<P> {
         link.advert_at = cx.now;
         let adopted = advert.parent && !link.child;
         if link.child && !advert.parent {
-            // This advert may be stale because of reordering, so tell the neighbour that it is no longer a child.
+            // The advert says that the neighbour is no longer a child, but it may be an old one that was reordered.
+            // Send an advert in response, so that the neighbour learns that this node no longer treats it as a child.
             link.last_sent = None;
         }
         if link.advert.replace(advert) == Some(advert) && advert.parent {
@@ -471,8 +472,8 @@ fn is_overtaken<P>(link: &Link<P>, advert: Advert, now: Instant) -> bool {
     now < link.advert_at + link.path.timeout() && link.advert.is_some_and(newer)
 }
 
-/// Whether an advert differs enough from the last one to be sent promptly. A former child already knows that it has
-/// left, and a distance change of up to 5 % can wait for the next round.
+/// Whether an advert differs enough from the last one to be sent promptly. Losing a child does not count, because the
+/// child already knows that it has left. A distance change of up to 5 % can wait for the next round.
 fn needs_advert(last_sent: Advert, advert: Advert) -> bool {
     let apart = match (last_sent.distance, advert.distance) {
         (Some(last_sent), Some(now)) => last_sent.abs_diff(now) > last_sent / 20,
