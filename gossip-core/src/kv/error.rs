@@ -27,8 +27,8 @@ pub enum KvError {
         /// The maximum number of keys.
         max: usize,
     },
-    /// This node has not written since it started and cannot become a new writer, because the number of known
-    /// writers has reached the sum of `kv.max_writers` and `membership.max_members`.
+    /// This node cannot make its first write since it started, because that would add a writer and the store already
+    /// tracks the maximum number of writers (`kv.max_writers` plus `membership.max_members`).
     TooManyWriters {
         /// The maximum number of writers.
         max: usize,

@@ -28,8 +28,8 @@ pub struct Entry<'a> {
     pub scope: Scope,
     /// The key.
     pub key: &'a [u8],
-    /// The value. After concurrent writes, the value with the latest timestamp wins, except that the highest
-    /// version wins if the key has an owner. [`Kv::siblings`] returns all concurrent values.
+    /// The value. After concurrent writes, this is the value with the latest timestamp for a shared key, or with the
+    /// highest version for a member-owned key. [`Kv::siblings`] returns all concurrent values.
     pub value: &'a [u8],
     /// The version of the write that set the value.
     pub version: Version,
@@ -72,8 +72,8 @@ impl<'a> Holding<'a> {
         Entry::of(self.key, self.stored)
     }
 
-    /// Returns the value of [`Self::entry`] as [`Bytes`]. A large value shares its memory with the store instead of
-    /// being copied.
+    /// Returns the key's plain value as [`Bytes`]. A large value shares its memory with the store instead of being
+    /// copied.
     pub fn value_bytes(&self) -> Option<Bytes> {
         self.stored.bytes(matches!(self.scope(), Scope::Own(_)))
     }
@@ -92,7 +92,7 @@ impl<'a> Holding<'a> {
     /// Calls `read` with the key's [content](Self::content). This avoids copying a large set or map.
     pub fn with_content<R>(&self, read: impl FnOnce(&Content) -> R) -> R {
         match self.stored {
-            // Only registers carry signatures, which `content` has to remove.
+            // The content needs to be copied only to remove signatures, and only registers carry them.
             StoredItem::Rich(item) if item.content().siblings().is_none() => read(item.content()),
             _ => read(&self.content()),
         }
@@ -290,11 +290,12 @@ impl<'a> Kv<'a> {
         self.store.deleted_counters()
     }
 
-    /// Returns the counter up to which all writes of `writer` are known to have reached every member. `writer`
-    /// consists of a member's id and, in place of the generation, a [`Version::life`].
+    /// Returns the counter up to which all writes of `writer` are known to have reached every member. To build `writer`
+    /// from a version, use the member's id, and [`Version::life`] as the generation.
     ///
     /// No member will send a value that these writes have superseded (causal stability; Baquero et al., "Making
-    /// Operation-Based CRDTs Operation-Based", 2014). Failed members count until they are removed from the member list.
+    /// Operation-Based CRDTs Operation-Based", 2014). A failed member must also have seen the writes, unless it has
+    /// been removed from the member list.
     pub fn stable_through(&self, writer: Identity) -> u64 {
         let through = self.stability.through(writer);
         if through > 0 {

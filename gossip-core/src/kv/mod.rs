@@ -155,9 +155,9 @@ pub(crate) struct KvState<P> {
     /// The keys whose TTL was reduced after a restart to account for the downtime. The downtime is measured by the wall
     /// clock, which may be wrong, so when such a key expires on this node, it must not be deleted on other members.
     wall_clock_expiries: BTreeSet<Key>,
-    /// The writes that this node has seen, but cannot prove were superseded. `resolver` requests the proof from other
-    /// members.
+    /// The writes that this node has seen, but cannot prove were superseded.
     doubts: Doubts,
+    /// Asks other members whether the writes in `doubts` were superseded.
     resolver: DoubtResolver<P>,
     /// Limits the memory used by expired entries, and schedules their removal.
     retention: Retention,
@@ -170,7 +170,9 @@ pub(crate) struct KvState<P> {
     partial: PartialReplica,
     /// Tracks ephemeral keys, which are deleted when their owner's process stops.
     ephemeral_keys: EphemeralKeys,
+    /// Limits the cost of anti-entropy while the store is being written continuously.
     steady_writes: SteadyWrites,
+    /// Buffers changes to large keys that arrive before the state that they apply to.
     #[cfg(feature = "broadcast")]
     early_changes: large::early::EarlyChanges,
     /// The hybrid logical clock, whose timestamps resolve conflicts between concurrent values.
@@ -309,8 +311,8 @@ impl<P: Peer> KvState<P> {
         writer_of(me, self.salts.current)
     }
 
-    /// Checks whether another member has seen writes under this node's id that this process never made. The member
-    /// reports that `writer` has made writes up to `counter`.
+    /// Handles another member's report that `writer` has made writes up to `counter`, and checks whether the report
+    /// includes writes under this node's id that this process never made.
     ///
     /// If such writes have the current or a later generation, this node has lost its state or is running twice. It then
     /// moves to a higher generation so that no version is reused.
@@ -383,8 +385,9 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Cancels any repair that is waiting for a member that is no longer alive, because such a repair blocks all
-    /// others. Waiting for its timeout could take minutes if round-trip times were measured during a latency spike.
+    /// Cancels any anti-entropy request, comparison or download that is waiting for a member that is no longer alive,
+    /// because it would block repairs with other members. Waiting for it to time out could take minutes if the
+    /// round-trip times were measured during a latency spike.
     fn cancel_departed_repairs(&mut self, cx: &Cx<'_, P>) {
         let is_gone = |addr: &P| cx.table.find_addr(addr).is_none();
         self.pull.cancel_departed(&is_gone);
@@ -553,9 +556,9 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             if self.is_joining {
                 _ = packet.short_section(tag::KV_JOINING, []);
             }
-            // Never send the fingerprint without the `KV_DOUBTING` marker if this node has seen writes that it cannot
-            // prove were superseded. The marker is written first and is shorter, so if it does not fit in the packet,
-            // neither does the fingerprint.
+            // If this node has seen writes that it cannot prove were superseded, the `KV_DOUBTING` marker must
+            // accompany its fingerprint. The marker is written first and is shorter, so if it does not fit in the
+            // packet, neither does the fingerprint.
             if self.has_doubts() {
                 _ = packet.short_section(tag::KV_DOUBTING, []);
             }

@@ -211,8 +211,8 @@ fn context_is_adopted_only_if_entries_and_tombstones_match() {
     assert_eq!(unseen_counters(&mut b, &mut a, 2), [1]);
     deliver_context(&mut a, &mut b);
     assert_eq!(unseen_counters(&mut b, &mut a, 2), [0_u64; 0]);
-    // `b` has not received the deletion. Another member may still hold the value, so `b` must not mark these writes
-    // as seen.
+    // `b` receives neither of the next two writes, which set and delete a key. Another member may still hold the value,
+    // so `b` must not mark them as seen.
     a.kv_mut(now).set(Scope::Shared, b"other", b"1").unwrap();
     a.kv_mut(now).delete(Scope::Shared, b"other").unwrap();
     deliver_context(&mut a, &mut b);

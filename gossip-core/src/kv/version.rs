@@ -54,7 +54,9 @@ pub(super) fn writer_of(me: Identity, salt: u16) -> Identity {
 /// The random bits that distinguish this process's write versions from those of another process with the same identity.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Salts {
+    /// The bits of the first writer identity that this process used.
     pub(super) first: u16,
+    /// The bits of the current writer identity.
     pub(super) current: u16,
 }
 
@@ -111,7 +113,8 @@ impl Codec for Identity {
 /// as an argument.
 pub type Pen<'a> = gossip_crdt::Pen<'a, Identity>;
 
-/// Formats the first eight hexadecimal digits of `node`, then `life` and `counter`: `0011aabb.115593420800000123.42`.
+/// Formats the version as the first eight hexadecimal digits of `node`, followed by `life` and `counter`, for example
+/// `0011aabb.115593420800000123.42`.
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = u128::from_be_bytes(*self.node.as_bytes()) >> 96;

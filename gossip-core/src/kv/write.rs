@@ -95,8 +95,8 @@ struct PreparedWrite {
     local_identity: Identity,
     /// The random bits of this node's writer identity after the write: see [`KvMut::salts_after_drop`].
     salts: Salts,
-    /// Whether the key has expired and the write only drops the local copy of the old content, instead of deleting it
-    /// on all members.
+    /// Whether the key has expired and its old content is dropped only on this node, instead of being deleted on all
+    /// members. This is the case if another member may have renewed the TTL without this node's knowledge.
     drops_expired_entry: bool,
     /// The writer's counter before this write.
     previous_counter: u64,
@@ -319,9 +319,9 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Ok((version, result.expect("a write has applied its change")))
     }
 
-    /// Checks whether [`Self::update`] would accept a change, without writing it. `ahead` is the number of versions
-    /// that this node will use for other writes before this one. Returns the number of versions that the change would
-    /// use.
+    /// Checks whether [`Self::update`] would accept a change, without writing it, and returns the number of versions
+    /// that the change would use. `ahead` is the number of versions that this node will use for other writes before it
+    /// makes the change.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -489,8 +489,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         if ends_with_run(&item, self.cx.now) {
             self.state.record_ephemeral_writer(version.writer());
         }
-        // A background write that retires writers or purges counters preserves the key's remaining TTL, which may still
-        // be based on the wall clock.
+        // An ordinary write replaces the key's TTL, so the TTL no longer depends on the wall clock. A background write
+        // that retires writers or purges counters preserves the remaining TTL, which may still depend on it.
         if !self.is_maintenance {
             self.state.wall_clock_expiries.remove(&key);
         }
@@ -581,8 +581,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
                 content.delete_expired(pen, &|other| !may_be_running(&self.cx, *other));
             }
             change(content, pen);
-            // If the write leaves a plain value with a TTL in place, give that value a new version. This is needed
-            // because a member that misses this write will treat the old version as deleted once the TTL elapses.
+            // If the key had a plain value with a TTL and the write does not change that value, give the value a new
+            // version. A member that misses this write will treat the old version as deleted once the old TTL elapses.
             if expiring_value.is_some() && first_value(content) == expiring_value {
                 content.register().renew(pen);
             }
@@ -594,9 +594,11 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
     /// Fails if `writer` is new and the limit on writers has been reached.
     ///
-    /// Other members accept some writers beyond this limit. Half of that headroom is available to deletions, and to
-    /// writes made while a key is waiting to be compacted (see `retire`), because deletions and compaction eventually
-    /// let writers be retired.
+    /// Other members accept some writers beyond this limit. Two kinds of write may use half of that headroom, because
+    /// deletions and compaction eventually allow writers to be retired:
+    ///
+    /// - deletions;
+    /// - writes made while a key is waiting to be compacted (see `retire`).
     fn check_writer_capacity(&self, writer: Identity, is_deletion: bool) -> Result<(), KvError> {
         let max = max_writers_for_local_write(self.cx.config);
         let frees_slots = is_deletion;

@@ -8,8 +8,8 @@ pub use crate::aggregate::average::{Extremes, Sums};
 use crate::aggregate::average::{MAX_BUCKETS, MAX_HASHES, MAX_TOP};
 use crate::aggregate::{MAX_NAME, MAX_NUMBER};
 
-/// Maximum absolute value of a count in an averaged estimate, in total or in one histogram bucket. Counts are normally
-/// fractions from 0 to 1, but can leave that range while a response is in flight.
+/// Maximum absolute value of an averaged count, whether it is the total count or that of one histogram bucket. Averaged
+/// counts are normally fractions from 0 to 1, but can leave that range while a response is in flight.
 const MAX_SHARE: f64 = 4.0;
 /// Maximum number of times that histogram buckets are merged. At this limit, all positive values share one bucket.
 const MAX_MERGES: u8 = 15;
@@ -24,8 +24,9 @@ pub struct Average<'a> {
     pub period: u64,
     /// Name of the aggregate.
     pub name: &'a str,
-    /// The number of transfers (averaging steps) between the two members. In a request, this is how many of the
-    /// receiver's transfers the sender has applied. In a response, it is how many the cumulative amount includes.
+    /// The number of transfers (averaging steps) between the two members. In a request, this is the number of the
+    /// receiver's transfers that the sender has applied. In a response, it is the number of transfers that `sums`
+    /// includes.
     pub version: u32,
     /// The highest and lowest values seen so far.
     pub extremes: Extremes,
@@ -68,9 +69,13 @@ fn count(reader: &mut Reader<'_>, max: usize) -> Result<usize, DecodeError> {
     Some(usize::from(reader.u8()?)).filter(|count| *count <= max).ok_or(DecodeError::OutOfRange)
 }
 
-/// Encoding: whether any value is missing from the key-value store (1 byte), the timestamp of the oldest value as a
-/// Unix time in milliseconds (varint), the number of top values (1 byte), each top value with its member's id, the
-/// lowest value (omitted if there are no values), and the hashes.
+/// Encoding, in order:
+///
+/// - whether any member has a value that it has not yet written to the key-value store (1 byte);
+/// - the Unix time in milliseconds at which the oldest value was contributed (varint);
+/// - the number of highest values (1 byte), then each value (8 bytes) with its member's id;
+/// - the lowest value (8 bytes), which is omitted if there are no values;
+/// - the number of value hashes (1 byte), then the hashes in ascending order (4 bytes each).
 impl Item<'_> for Extremes {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (is_new, since) = (reader.flag()?, reader.varint()?);

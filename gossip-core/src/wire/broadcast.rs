@@ -120,8 +120,8 @@ impl<'a> Section<'a> {
     }
 }
 
-/// A 32-bit hash that identifies a recent message; see [`ShortId::of`]. If a collision causes a member to miss a
-/// message, it later pulls the message by its full id.
+/// A 32-bit hash that identifies a recent message; see [`ShortId::of`]. If a member misses a message because of a hash
+/// collision, the member later pulls the message by its full id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShortId(pub u32);
 

@@ -159,7 +159,7 @@ pub fn runs(parts: impl Iterator<Item = u32>) -> impl Iterator<Item = Run> {
     })
 }
 
-/// Converts runs into ranges, stopping at the first run that exceeds [`MAX_PARTS`].
+/// Converts runs into ranges of part numbers, stopping at the first run that extends beyond [`MAX_PARTS`].
 fn ranges<'a>(runs: List<'a, Run>) -> impl Iterator<Item = Range<u32>> + use<'a> {
     let mut next = 0_u32;
     runs.iter().map_while(move |run| {
@@ -171,9 +171,10 @@ fn ranges<'a>(runs: List<'a, Run>) -> impl Iterator<Item = Range<u32>> + use<'a>
 
 /// Advertises which parts of a large payload the sender has.
 ///
-/// Encoding: the message's short id (4 bytes), followed by either 0 and a list of runs, or 1, the first part number
-/// (varint, a multiple of 8) and a bitmap. An empty list of runs means that the sender has no parts and will not fetch
-/// any.
+/// Encoding: the message's short id (4 bytes), then a kind (1 byte) and the parts:
+///
+/// - Kind 0: a list of runs. An empty list means that the sender has no parts and will not fetch any.
+/// - Kind 1: the first part number (varint, a multiple of 8) and a bitmap.
 #[derive(Clone, Copy, Debug)]
 pub struct Have<'a> {
     /// The message's short id.

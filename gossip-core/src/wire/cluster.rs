@@ -30,7 +30,8 @@ impl ClusterKey {
     /// everything after the checksum field.
     pub fn checksum(&self, packet: &[u8]) -> u32 {
         if let Some(to) = packet.len().checked_sub(3).filter(|len| *len <= SHORT) {
-            // Most short packets are probes, and a single call hashes them in half the time.
+            // Most short packets are probes. Hashing them in a single call takes half as long as hashing them
+            // incrementally.
             let mut bytes = [0; SHORT];
             [bytes[0], bytes[1]] = [b'P', packet[0]];
             bytes[2..to].copy_from_slice(&packet[5..]);
@@ -77,7 +78,7 @@ impl ClusterKey {
     }
 
     /// Hashes a range of one writer's versions, for the fingerprint of a causal context (the set of versions seen). The
-    /// input is the byte `V`, id, generation, and the range's first and last counter.
+    /// input is the byte `V`, the writer's id and generation, and the range's first and last counter.
     pub fn run(&self, writer: Identity, first: u64, last: u64) -> u64 {
         self.hash::<41>(b'V', writer.id, &[writer.generation, first, last])
     }

@@ -82,7 +82,7 @@ pub struct Reader<'a> {
     rest: Cursor<'a>,
     ids: Ids<'a>,
     /// The highest index into the packet's id list seen so far, or [`VALIDATED`] if the packet has already been
-    /// validated. Each new reference must be the next index.
+    /// validated. Ids must first be referenced in list order, so a reference may exceed this value by at most 1.
     referred: u64,
 }
 
@@ -108,7 +108,7 @@ impl<'a> Reader<'a> {
         Self::new(bytes, Ids { sender: NodeId::from_bytes([0; 16]), listed: &[] })
     }
 
-    /// Creates a reader for `bytes` that inherits this reader's id list and reference count.
+    /// Creates a reader for `bytes` that inherits this reader's id list and the highest index referenced so far.
     #[inline]
     pub(super) fn over(&self, bytes: &'a [u8]) -> Self {
         Self { rest: Cursor::new(bytes), ..*self }

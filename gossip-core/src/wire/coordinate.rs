@@ -3,16 +3,16 @@
 use super::codec::{DecodeError, Item, NoSpace, Reader};
 use super::writer::Writer;
 
-/// The sender's network coordinate (Vivaldi, SIGCOMM 2004). The estimated round-trip time between two members is their
-/// distance plus both heights.
+/// The sender's network coordinate (Vivaldi, SIGCOMM 2004). The estimated round-trip time between two members is the
+/// distance between their positions plus both of their heights.
 ///
 /// Encoding: position (three axes of 2 bytes, two's complement), height (1 byte), error (1 byte).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coordinate {
     /// The position on each axis, in units of 16 µs.
     pub position: [i16; 3],
-    /// The square root of the Vivaldi height: a latency, in units of 8 µs, that is added to each of the sender's round
-    /// trips.
+    /// The square root of the sender's height. The height is a latency, in units of 8 µs, that is added to each of the
+    /// sender's round trips.
     pub height: u8,
     /// The sender's estimate of its relative error, in units of 1/255. A value of 0 is treated as 1.
     pub error: u8,

@@ -6,8 +6,8 @@ use super::{Writer, tag};
 /// Number of ports, which are numbered from 0.
 pub const PORTS: u8 = 8;
 
-/// A decoded direct message section. Each identifies its receiver, because the address may since have been reused by
-/// another member.
+/// A decoded direct message section. Every section names its intended receiver, because the destination address may now
+/// belong to a different member.
 #[derive(Clone, Copy, Debug)]
 pub enum Section<'a> {
     /// See [`tag::DIRECT`].
@@ -53,12 +53,12 @@ impl<'a> Section<'a> {
 /// payload, which extends to the end of the section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message<'a> {
-    /// [`super::ClusterKey::short`] of the receiver.
+    /// The receiver's short name; see [`super::ClusterKey::short`].
     pub to: u32,
     /// The destination port, which selects the receiver's inbox.
     pub port: u8,
-    /// The sequence number. The sender keeps a separate counter for each receiver in each of its own generations, and
-    /// may skip numbers.
+    /// The sequence number. The sender keeps a separate counter for each receiver, and may skip numbers. Each
+    /// generation of the sender has its own counters.
     pub sequence: u64,
     /// The application's payload.
     pub payload: &'a [u8],
@@ -88,7 +88,7 @@ impl<'a> Item<'a> for Message<'a> {
 /// per message.
 #[derive(Clone, Copy, Debug)]
 pub struct Answers<'a> {
-    /// [`super::ClusterKey::short`] of the messages' sender.
+    /// The short name of the member that sent the messages; see [`super::ClusterKey::short`].
     pub to: u32,
     /// One acknowledgement or rejection per message.
     pub answers: List<'a, Answer>,
@@ -125,7 +125,7 @@ impl Item<'_> for Answer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Held {
-    /// [`super::ClusterKey::short`] of the message's sender.
+    /// The short name of the member that sent the message; see [`super::ClusterKey::short`].
     pub to: u32,
     /// The message's sequence number.
     pub sequence: u64,

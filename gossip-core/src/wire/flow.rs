@@ -16,7 +16,7 @@ pub struct Question {
     pub confirmed: u64,
     /// The publisher still retains the messages after this sequence number, in case the receiver needs them.
     pub released: u64,
-    /// The highest sequence number for which the sender awaits confirmation.
+    /// The highest sequence number for which the publisher awaits confirmation.
     pub mark: u64,
 }
 
@@ -32,7 +32,7 @@ pub struct Report<'a> {
     pub unread: u64,
     /// Total number of messages, from all publishers, that the reporting member's subscribers have missed.
     pub dropped: u64,
-    /// Bit `i % 8` of byte `i / 8` requests the message `received + 1 + i`.
+    /// A bitmap of the messages to retransmit. Bit `i % 8` of byte `i / 8` requests sequence number `received + 1 + i`.
     pub wanted: &'a [u8],
 }
 

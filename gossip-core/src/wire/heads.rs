@@ -1,5 +1,5 @@
-//! Sections that members use to compare each publisher's range of sequence numbers (its *head*). This detects lost
-//! messages even after they have been evicted from every cache.
+//! Sections that members use to compare each publisher's range of sequence numbers (its *head*). The comparison detects
+//! lost messages even after the messages have been evicted from every cache.
 
 use super::Writer;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
@@ -20,7 +20,8 @@ pub struct Head {
     pub first: u64,
     /// The highest known sequence number of an application message.
     pub last: u64,
-    /// The sequence numbers after `last`, up to and including this one, belong to internal messages.
+    /// The end of the internal messages that follow `last`: no sequence number in `last + 1..=quiet_through` belongs to
+    /// an application message.
     pub quiet_through: u64,
     /// The age of the first message in milliseconds.
     pub first_age: u64,
@@ -58,7 +59,7 @@ impl Item<'_> for Head {
     }
 }
 
-/// See [`tag::HEAD_DIGEST`](super::tag::HEAD_DIGEST).
+/// A digest of the publishers' sequence ranges; see [`tag::HEAD_DIGEST`](super::tag::HEAD_DIGEST).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Digest {

@@ -7,7 +7,8 @@
 use super::Writer;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 
-/// Maximum number of topics in an advertised subscription list. A member that needs more receives all topics.
+/// Maximum number of topics in an advertised subscription list. A member whose list would be longer receives all topics
+/// instead.
 pub const MAX_INTERESTS: usize = 64;
 
 /// Flag: a topic list follows. Otherwise the sender wants all topics.
@@ -33,8 +34,8 @@ impl Item<'_> for TopicHash {
 /// The topics that the sender wants to receive, either over an overlay link (for itself and the members downstream of
 /// it) or in the response to a request.
 ///
-/// Encoding: flags (1 byte: 1 a topic list follows, 2 applies to the response to this packet). With flag 1, up to
-/// [`MAX_INTERESTS`] [`TopicHash`]es follow in ascending order.
+/// Encoding: a flags byte, then the topics. Flag 1 means that up to [`MAX_INTERESTS`] [`TopicHash`]es follow in
+/// ascending order. Flag 2 means that the topics apply only to the response to this packet.
 #[derive(Clone, Copy, Debug)]
 pub struct Interests<'a> {
     /// If true, the topics filter only the response to this packet. Otherwise they filter the messages sent over the

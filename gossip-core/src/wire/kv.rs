@@ -100,9 +100,13 @@ impl<'a> Section<'a> {
 
 /// The state of one key, as of a particular write.
 ///
-/// Encoding: the writer's id and life (varint), counter (varint, from 1), flags (1 byte: 1 own key, 2 has a TTL, 4 and
-/// 8 the kind of state), remaining TTL in milliseconds (varint, only with flag 2), key (length-prefixed, at most 255
-/// bytes), state.
+/// Encoding, in order:
+///
+/// - the writer's id and life (varint), and the counter (varint, from 1);
+/// - flags (1 byte): 1 if the writer owns the key, 2 if the key has a TTL, and 4 and 8 for the kind of state;
+/// - the remaining TTL in milliseconds (varint), only with flag 2;
+/// - the key (length-prefixed, at most 255 bytes);
+/// - the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
     /// The writer's id and life (its generation plus 16 random bits).
@@ -130,13 +134,14 @@ pub enum State<'a> {
         /// The value.
         value: &'a [u8],
     },
-    /// The write deleted the key (flag 4). As with `Value`, all earlier writes came from the same writer.
+    /// The write deleted the key (flag 4). As with `Value`, any earlier write to this key that the receiver may have
+    /// seen is from the same writer.
     Deleted,
-    /// The sender has seen the write, but it no longer has any effect, and neither do the same writer's earlier writes
-    /// (flag 8).
+    /// The sender has seen the write, but neither this write nor the same writer's earlier writes to the key have any
+    /// effect any more (flag 8).
     Gone,
-    /// The key's full state or a delta, which includes the write (flags 4 and 8). The bytes are length-prefixed and are
-    /// not validated.
+    /// Either the key's full state or an incremental change to it (flags 4 and 8). Both forms include the write. The
+    /// bytes are length-prefixed, and the packet decoder does not validate them.
     Full(&'a [u8]),
 }
 
@@ -273,9 +278,12 @@ impl<'a> Item<'a> for Fetch {
 
 /// One page of the sender's causal context: the versions that it has seen from a range of writers.
 ///
-/// Encoding: flags (1 byte: 1 `after` is present, 2 `cut`, 4 `reply`), two fingerprints (8 bytes each), the optional
-/// `after` (16-byte id, life as a varint), and then every writer in the range that the sender knows, sorted by id and
-/// life.
+/// Encoding, in order:
+///
+/// - flags (1 byte): 1 if `after` is present, 2 for `cut`, and 4 for `reply`;
+/// - the two fingerprints (8 bytes each);
+/// - `after`, if present, as an id (16 bytes) and a life (varint);
+/// - every writer in the range that the sender knows, sorted by id and life.
 #[derive(Clone, Copy, Debug)]
 pub struct ContextPage<'a> {
     /// Two hashes of the sender's store: one over the versions that it has seen, and one over its entries.
@@ -287,8 +295,9 @@ pub struct ContextPage<'a> {
     /// Whether this page is a reply, sent because the receiver's page listed writes that the sender is missing. The
     /// receiver does not send another page in return.
     pub reply: bool,
-    /// The writers in ascending order. The decoder does not verify the order, because only the receiver can resolve a
-    /// sender's short name to an id. An incorrect order only makes the response longer.
+    /// The writers in ascending order. The decoder cannot verify the order, because one of the writers may be the
+    /// sender, whose id is unknown until the receiver has resolved the sender's short name. An incorrect order only
+    /// makes the response longer.
     pub writers: List<'a, Seen<'a>>,
 }
 

@@ -171,8 +171,8 @@ impl<P: Peer> Item<'_> for Join<P> {
 pub struct Welcome {
     /// Number of live members that the contact (seed node) knows, including itself and the joiner.
     pub live: u64,
-    /// The joiner's generation in the contact's member table. If it is higher than the joiner's current generation, it
-    /// belongs to an earlier process with the same id.
+    /// The joiner's generation according to the contact's member table. If this value is higher than the joiner's
+    /// current generation, it belongs to an earlier process with the same id.
     pub generation: u64,
 }
 
@@ -189,8 +189,8 @@ impl Item<'_> for Welcome {
 
 /// The status that a record asserts for its member.
 ///
-/// Conflicts between records are resolved by the higher generation, then the higher incarnation, and then the later
-/// variant of this enum.
+/// If two records conflict, the one with the higher generation wins. Ties are broken by the higher incarnation, and
+/// then by the claim that is declared later in this enum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Claim {
     /// The member is alive.
@@ -300,8 +300,8 @@ impl Item<'_> for NodeId {
 
 /// A digest of the member table, with one hash for each of 2^`log_buckets` buckets.
 ///
-/// Encoding: `log_buckets` (1 byte, at most 8), then for each bucket the low 3 bytes of the sum of
-/// [`super::ClusterKey::member`] over its live members.
+/// Encoding: `log_buckets` (1 byte, at most 8), then 3 bytes for each bucket. They are the low bytes of the sum of the
+/// hashes of the bucket's live members; see [`super::ClusterKey::member`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TableDigest<'a> {
     /// The binary logarithm of the number of buckets, 0 to 8.
@@ -325,12 +325,14 @@ impl<'a> TableDigest<'a> {
     }
 }
 
-/// The records of all live members whose [`super::ClusterKey::position`] is within a range.
+/// The records of all live members whose position in the member table is within a range; see
+/// [`super::ClusterKey::position`].
 ///
 /// Encoding: `answer` (1 byte), first and last position (4 bytes each), records.
 #[derive(Clone, Copy, Debug)]
 pub struct TablePage<'a, P> {
-    /// Whether the receiver should respond with its records that are newer than those in the page, or missing from it.
+    /// Whether the receiver should respond with any records that are missing from this page, or of which it has a newer
+    /// version.
     pub answer: bool,
     /// The start of the range of id hashes (positions) that this page covers.
     pub first: u32,

@@ -36,8 +36,8 @@ const CLASS: u8 = 0x03;
 const ORDERED: u8 = 0x04;
 /// Flag: the payload is sent separately in parts.
 const IN_PARTS: u8 = 0x08;
-/// Flag: the message must not be delivered, because it has expired, been replaced or been cancelled, or because it only
-/// cancels another message.
+/// Flag: the message must not be delivered. Either it has expired, been replaced or been cancelled, or its only purpose
+/// is to cancel another message.
 const WITHDRAWN: u8 = 0x10;
 /// Flag combination: the content is omitted.
 const LEFT_OUT: u8 = WITHDRAWN | IN_PARTS;
@@ -83,8 +83,8 @@ pub type Pushed<'a> = Message<'a, u32>;
 pub enum Body<'a> {
     /// Content to deliver.
     Content(Content<'a>),
-    /// The message has no content (flag 16), because it has expired, been replaced or been cancelled, or because it
-    /// cancels another message.
+    /// The message has no content (flag 16). Either it has expired, been replaced or been cancelled, or its only
+    /// purpose is to cancel another message.
     Withdrawn {
         /// Identifies the message that this one cancels, as an offset back from this message's sequence number, or 0 if
         /// it cancels none. It is encoded as a varint, and is less than the sequence number.
@@ -100,8 +100,14 @@ pub enum Body<'a> {
 
 /// The content of a message.
 ///
-/// Encoding: TTL (varint, below 2^32, with flag 64), key (length-prefixed, 1 to 64 bytes, with flag 32), order (with
-/// flag 4), hop count (varint, below 2^32), topic (length-prefixed, at most 255 bytes), payload (length-prefixed).
+/// Encoding, in order:
+///
+/// - the TTL (varint, below 2^32), only with flag 64;
+/// - the key (length-prefixed, 1 to 64 bytes), only with flag 32;
+/// - the dependencies (`order`), only with flag 4;
+/// - the hop count (varint, below 2^32);
+/// - the topic (length-prefixed, at most 255 bytes);
+/// - the payload (length-prefixed).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Content<'a> {
     /// Milliseconds until the message expires, or 0 if it does not.

@@ -141,8 +141,8 @@ pub mod tag {
     pub const PUSH: u8 = 21;
     /// Acknowledges pushed messages: a list of [`ShortId`](super::broadcast::ShortId).
     pub const PUSH_ACK: u8 = 22;
-    /// Like `PUSH_ACK`, but reports that the messages were duplicates and that this link is not in the sender's
-    /// broadcast tree.
+    /// Like `PUSH_ACK`, but also reports that the sender already had the messages, and that this link is not in the
+    /// sender's broadcast tree.
     pub const PRUNE: u8 = 23;
     /// Announces messages over a link: a list of [`ShortId`](super::broadcast::ShortId).
     pub const IHAVE: u8 = 24;
@@ -158,8 +158,8 @@ pub mod tag {
     /// Like `MESSAGE_DIGEST`, but also requests the receiver's digest.
     pub const MESSAGE_COMPARE: u8 = 29;
     /// The messages that the sender received in the last four seconds: a possibly empty list of
-    /// [`ShortId`](super::broadcast::ShortId). The receiver responds with `MESSAGES`, which contains any messages from
-    /// that period that are missing from the list.
+    /// [`ShortId`](super::broadcast::ShortId). The receiver responds with `MESSAGES`, which contains the messages that
+    /// it received in that period and that are missing from the list.
     pub const MESSAGE_RECENT: u8 = 30;
     /// Asks whether a member has certain messages, or responds to such a query: [`super::broadcast::Receipt`].
     pub const MESSAGE_RECEIPT: u8 = 31;
@@ -177,7 +177,7 @@ pub mod tag {
     pub const KV_QUESTION: u8 = 50;
     /// The response to `KV_QUESTION`.
     pub const KV_ANSWER: u8 = 51;
-    /// Requests entries. The response is `KV_STATES`.
+    /// Requests the entries of specific keys or key ranges. The response is `KV_STATES`.
     pub const KV_WANTS: u8 = 52;
     /// The sender's state for the keys on which the two members differ: [`super::kv::States`].
     pub const KV_STATES: u8 = 53;
@@ -186,7 +186,8 @@ pub mod tag {
     /// Requests parts of a key's state: [`super::kv::Fetch`].
     pub const KV_FETCH: u8 = 55;
     /// The number of key-value writes that the sender has seen, and the members that are lagging:
-    /// [`super::progress::Progress`]. It is piggybacked on probes while there are writes.
+    /// [`super::progress::Progress`]. It is piggybacked on probes for a while after the store changes or a mismatching
+    /// `KV_SUMMARY` arrives.
     pub const PROGRESS: u8 = 56;
     /// The sender's estimate of an aggregate's average. The response is `AVERAGE_ANSWER`.
     pub const AVERAGE_ASK: u8 = 57;
@@ -199,8 +200,8 @@ pub mod tag {
     pub const KV_DOUBTING: u8 = 60;
     /// A query before garbage collection, or its response: [`super::kv::inquiry::Inquiry`].
     pub const KV_INQUIRY: u8 = 61;
-    /// The short ids of the large payloads that the sender wants. The response is `BODY_HAVE`, which is resent for a
-    /// while as more parts arrive.
+    /// Lists the short ids of the large payloads that the sender wants. The receiver responds with `BODY_HAVE`, and for
+    /// a while sends updates as it obtains more parts.
     pub const BODY_WANT: u8 = 40;
     /// Lists the parts of a large payload that the sender has: [`super::bulk::Have`].
     pub const BODY_HAVE: u8 = 41;
@@ -227,22 +228,26 @@ pub mod tag {
     pub const NOTICES: u8 = 65;
     /// Requests member records by short name (4 bytes each).
     pub const RECORD_REQUEST: u8 = 66;
-    /// Identifies the sender's cluster: a flag (1 byte, 1 if the sender's application configured the receiver as a
-    /// contact) and the cluster id (8 bytes, 0 for none). It precedes JOIN, WELCOME and some pings.
+    /// Identifies the sender's cluster with a flag (1 byte) and the cluster id (8 bytes, 0 for none). The flag is 1 if
+    /// the sender's application configured the receiver as a contact (seed node). The section precedes `JOIN`,
+    /// `WELCOME` and some pings.
     pub const CLUSTER: u8 = 67;
     /// The joiner's source address as observed by the sender, with a 1-byte length prefix. It accompanies WELCOME.
     pub const SEEN_AT: u8 = 68;
     /// Zero bytes that pad a ping to the maximum datagram size.
     pub const PADDING: u8 = 69;
-    /// Announces the sender's preferred key, in packets that use another one. The preferred key is the first entry in
-    /// the sender's keyring. The body is the first byte of its id, or 0 if the entry is `unsealed` (plaintext).
+    /// Announces the sender's preferred encryption key, which is the first entry in its keyring. It is sent in packets
+    /// that use a different key. The body is the first byte of the preferred key's id, or 0 if the entry is `unsealed`
+    /// (plaintext).
     pub const KEY: u8 = 70;
-    /// The highest packet number (8 bytes) that the sender has received in an encrypted packet from the receiver. The
-    /// receiver then advances its own counter past that number. It accompanies `WHO_ARE_YOU`.
+    /// The highest packet number (8 bytes) that the sender has seen in the receiver's encrypted packets. The receiver
+    /// advances its packet counter past that number. This section accompanies `WHO_ARE_YOU`.
     pub const SEEN: u8 = 71;
-    /// The signatures of this packet's records and profiles, in reverse order. The section is read backwards: each item
-    /// ends with a signature count (1 byte, 0 to 2, plus 4 if there is a certificate). The signatures and any
-    /// certificate precede the count, each as a public key (32 bytes) and a signature (64 bytes).
+    /// The signatures of this packet's records and profiles, with one item for each, in reverse order.
+    ///
+    /// The section is read backwards. Each item ends with one byte that holds the number of signatures (0 to 2), plus 4
+    /// if there is a certificate. The signatures and any certificate precede that byte, each as a public key (32 bytes)
+    /// and a signature (64 bytes).
     pub const SIGNATURES: u8 = 72;
     /// Announces that the sender has derived its pairwise key with the receiver, and asks the receiver to use it. The
     /// body is empty.
@@ -253,8 +258,8 @@ pub mod tag {
     pub const RELAYED: u8 = 81;
     /// A path probe or its response: [`super::relay::Path`].
     pub const PATH: u8 = 82;
-    /// Announces that the sender is unreachable at its advertised address. The body is the short name of its best
-    /// relay, or 0.
+    /// Announces that the sender is unreachable at its advertised address. The body is the short name of the sender's
+    /// best relay, or 0 if it has none.
     pub const VIA: u8 = 83;
     /// The sender's median-counter state for each message in this packet: [`super::broadcast::Rumour`]s. An empty list
     /// requests the messages that the receiver is currently gossiping.

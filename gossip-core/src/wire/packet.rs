@@ -217,7 +217,7 @@ const PLAIN: [(u8, usize); 5] =
     [(tag::PING, 10), (tag::ACK, 8), (tag::MESSAGE_FINGERPRINT, 4), (tag::KV_SUMMARY, 8), (tag::COORDINATE, 8)];
 
 /// Returns an id that is not in the list, as a placeholder for a sender that is identified only by its short name.
-/// Validation only compares ids, so the placeholder gives the same results as the real one.
+/// Validation only compares ids with each other, so it does not need the sender's real id.
 fn placeholder_id(listed: &[u8]) -> NodeId {
     let mut id = 0_u128;
     while listed.chunks_exact(16).any(|other| other == id.to_be_bytes()) {
@@ -226,8 +226,8 @@ fn placeholder_id(listed: &[u8]) -> NodeId {
     NodeId::from_bytes(id.to_be_bytes())
 }
 
-/// Verifies that the id list has no duplicates and does not contain the sender. This takes quadratic time, but no more
-/// than the sender spent on writing the list.
+/// Verifies that the id list has no duplicates and does not contain the sender. This takes quadratic time, as does
+/// writing the list on the sender.
 fn check_ids(ids: Ids<'_>) -> Result<(), DecodeError> {
     for at in (0..ids.listed.len()).step_by(16) {
         let (before, id) = (&ids.listed[..at], &ids.listed[at..at + 16]);

@@ -5,7 +5,7 @@ use super::broadcast::Announcement;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};
 use crate::identity::Identity;
 
-/// See [`tag::MESSAGE_CURSOR`](super::tag::MESSAGE_CURSOR).
+/// A request for one page of the receiver's digest; see [`tag::MESSAGE_CURSOR`](super::tag::MESSAGE_CURSOR).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Cursor {
@@ -33,7 +33,7 @@ impl Cursor {
     }
 }
 
-/// See [`tag::MESSAGE_PAGE`](super::tag::MESSAGE_PAGE).
+/// One page of the sender's digest; see [`tag::MESSAGE_PAGE`](super::tag::MESSAGE_PAGE).
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Page<'a> {

@@ -9,14 +9,14 @@ use crate::identity::{Identity, NodeId};
 pub struct Ping {
     /// The fields common to pings and acks.
     pub probe: Probe,
-    /// The time until the sender's next ping to this receiver, in hundredths of a second. It is 0 if none is scheduled,
-    /// or [`Ping::DEAF`] if the sender is getting no packets from this receiver.
+    /// The deadline for the sender's next ping to this receiver, in hundredths of a second from now, or 0 if no ping is
+    /// scheduled. [`Ping::DEAF`] is a special value.
     pub promise: u16,
 }
 
 impl Ping {
-    /// A special value of `promise`: the sender receives no packets at all, or considers the receiver down. Such a ping
-    /// is no evidence of two-way connectivity.
+    /// A special value of `promise`, which means that the sender is receiving no packets at all, or considers the
+    /// receiver down. The receiver must not treat such a ping as evidence of two-way connectivity.
     pub const DEAF: u16 = u16::MAX;
 }
 
@@ -37,7 +37,8 @@ impl Item<'_> for Ping {
 pub struct Probe {
     /// The ping number, which is random so that an off-path attacker cannot forge the ack.
     pub number: u32,
-    /// The low 32 bits of the sum of [`super::ClusterKey::member`] over the sender's live members.
+    /// The fingerprint of the sender's member table: the low 32 bits of the sum of its live members' hashes. See
+    /// [`super::ClusterKey::member`].
     pub fingerprint: u32,
 }
 

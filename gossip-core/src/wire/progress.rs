@@ -23,13 +23,13 @@ impl<'a> Progress<'a> {
 /// A member's report that it is missing writes. Encoding: short name (4 bytes), then the other fields as varints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lagging {
-    /// [`super::ClusterKey::short`] of the member.
+    /// The short name of the lagging member: a 4-byte hash of its id and generation. See [`super::ClusterKey::short`].
     pub member: u32,
     /// The time of the report in Unix seconds. Newer reports supersede older ones.
     pub at: u64,
     /// Number of missing writes, or 0 if the member has caught up.
     pub writes: u64,
-    /// How long the first of these writes has been missing, in milliseconds.
+    /// How long the oldest missing write has been missing, in milliseconds.
     pub millis: u64,
 }
 

@@ -15,7 +15,7 @@ pub const MAX_RECEIPT: usize = 64;
 /// A receipt query or its response. Encoding: kind (1 byte), token (2 bytes), then the fields of that kind.
 #[derive(Clone, Copy, Debug)]
 pub enum Receipt<'a> {
-    /// Kind 0: a query for 1 to [`MAX_RECEIPT`] [`ShortId`]s.
+    /// Kind 0: asks whether the receiver has the listed messages. The list contains 1 to [`MAX_RECEIPT`] [`ShortId`]s.
     Question {
         /// A token that the response echoes.
         token: u16,

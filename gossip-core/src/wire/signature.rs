@@ -18,9 +18,9 @@ pub struct Signature {
 /// The signatures of one record. Its *subject* is the member that it describes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Signatures {
-    /// The signature of the member that the record describes (its subject).
+    /// The subject's own signature.
     pub subject: Option<Signature>,
-    /// The signature of the member that declared the subject down or left.
+    /// The signature of the member that declared that the subject is down or has left.
     pub verdict: Option<Signature>,
     /// The certificate that admits the subject to the cluster; see [`KeyPair::admit`](crate::KeyPair::admit).
     pub pass: Option<Signature>,

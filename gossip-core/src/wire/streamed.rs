@@ -10,14 +10,14 @@ use super::{Writer, tag};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Status {
-    /// Announces that the sender can confirm the receipt of large payloads. No ids follow.
+    /// Announces that the sender supports confirmations of large payloads. No ids follow.
     Confirms,
-    /// Like `Confirms`, and the sender also serves `BODY_ORDER` requests. No ids follow.
+    /// Like `Confirms`, but also announces that the sender serves `BODY_ORDER` requests. No ids follow.
     Supplies,
     /// Asks the receiver to confirm that it has the listed payloads.
     Question,
-    /// Confirms the listed payloads: the receiver no longer needs to retain them for the sender or the members
-    /// downstream of it.
+    /// Confirms the listed payloads, so the receiver no longer needs to retain them for the sender or for the members
+    /// downstream of the sender.
     Confirmed,
     /// The sender has the listed payloads, but does not know whether all members downstream of it have them too.
     Doubtful,
@@ -63,7 +63,8 @@ impl Item<'_> for Order {
     }
 }
 
-/// Consecutive parts of a large payload. A span without data rejects the remainder of the request, starting at `first`.
+/// Consecutive parts of a large payload, sent in response to an `Order`. A span without data rejects the requested
+/// parts from `first` onwards.
 ///
 /// Encoding: the message's short id (4 bytes), `first` (varint), and the data, which extends to the end of the section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -65,8 +65,8 @@ impl<'b> Writer<'b> {
         Ok(writer)
     }
 
-    /// Starts a packet that will be encrypted. If the header's flags announce the sender's full identity, `header` is
-    /// followed by the upper half of the packet number and that identity.
+    /// Starts a packet that will be encrypted. If `FLAG_FULL` is set in `header`, the header is followed by `high` (the
+    /// upper half of the packet number) and the sender's full identity.
     #[cfg(feature = "sealed")]
     pub(crate) fn sealed(
         buf: &'b mut [u8],
@@ -351,8 +351,8 @@ impl<'b> Writer<'b> {
         }
     }
 
-    /// Starts a section with its tag and a one-byte length, which suffices for most bodies, and reserves space for a
-    /// longer length.
+    /// Starts a section by writing its tag and a one-byte length field, which suffices for most bodies. Also reserves
+    /// space in case the length needs more bytes.
     #[inline]
     fn open(&mut self, tag: u8) -> Result<OpenSection, NoSpace> {
         self.bytes(&[tag, 0])?;
@@ -361,7 +361,7 @@ impl<'b> Writer<'b> {
         Ok(OpenSection { body: self.at, reserved })
     }
 
-    /// Writes the body's length as a minimal varint, shifting the body if that needs more than one byte.
+    /// Writes the body's length as a minimal varint, and shifts the body if the length needs more than one byte.
     #[inline]
     fn close(&mut self, open: OpenSection) {
         self.limit += open.reserved;
@@ -379,10 +379,12 @@ impl<'b> Writer<'b> {
     }
 }
 
-/// An unfinished section: the offset of its body, and the number of bytes reserved for a longer length field.
+/// A section that has been started but not finished.
 #[derive(Clone, Copy)]
 struct OpenSection {
+    /// The offset of the section's body in the buffer.
     body: usize,
+    /// Number of bytes reserved in case the length field needs more than one byte.
     reserved: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Writes changes to the key-value store to a journal, and replays them after a restart.
+//! Records the key-value store's changes in a journal, and replays them after a restart.
 //!
 //! A journal record contains the current state of each key and writer that has changed, and replaying it overwrites the
 //! older state. A key therefore appears once per record however often it changed, and a removal needs no tombstone.
@@ -49,11 +49,12 @@ impl Position {
 /// The state needed to append to a journal.
 #[derive(Debug)]
 pub(crate) struct Tracking {
-    /// The sequence number of the next record, and the cumulative uptime as of `began`.
+    /// The sequence number of the next record, and the node's cumulative uptime at the time `began`.
     position: Position,
+    /// When this process started to track changes for the journal.
     began: Instant,
-    /// The revision of the member table when it was last checked for changes, and the checksum of the member list that
-    /// was last written to the journal.
+    /// Used to detect changes to the member list. The first element is the member table's revision at the last check,
+    /// and the second is the checksum of the member list that was last written to the journal.
     pub(crate) members: (u64, [u8; 8]),
 }
 
@@ -74,14 +75,15 @@ pub(crate) struct Replay {
     /// The node's cumulative uptime when the snapshot was taken. The replay runs as if the snapshot had just been
     /// taken, and then deducts the period covered by the journal records from all TTLs.
     first_ms: u64,
-    /// Whether any journal records are missing. If so, the keys in the records after the gap are replayed, but their
-    /// causal contexts are not. Those contexts would include writes whose keys were lost, which would cause the keys to
-    /// be deleted throughout the cluster.
+    /// Whether any journal records are missing. If so, the records after the gap are replayed without their causal
+    /// contexts. Those contexts would mark the writes in the missing records as seen although their keys were lost,
+    /// which would delete these keys throughout the cluster.
     pub(crate) has_gap: bool,
     /// The replayed keys that reference a write that is not in the causal context yet.
     ///
-    /// This happens because a snapshot captures its keys later than its context. A later record may still revert such a
-    /// key to an older state, so these writes are only marked as seen at the end of the replay.
+    /// This happens because an incremental snapshot captures its causal context first and its keys later. A journal
+    /// record may still revert such a key to an older state, so the key's writes are only marked as seen at the end of
+    /// the replay.
     ahead: Vec<Key>,
     /// The cumulative uptime and the Unix time, both in milliseconds, of the last record that carried a wall-clock
     /// time.
@@ -246,8 +248,8 @@ impl<P: Peer> KvState<P> {
 
     /// Marks as seen any writes of the keys in `replay.ahead` that are not yet in the causal context.
     ///
-    /// These keys were captured later than the snapshot's causal context. The journal does not contain them, so they
-    /// are added to its next record.
+    /// These keys were captured after the snapshot's causal context. The journal does not contain them, so they are
+    /// added to the next journal record.
     pub(crate) fn mark_ahead_seen(&mut self, cx: &Cx<'_, P>, replay: &mut Replay) {
         for key in core::mem::take(&mut replay.ahead) {
             let dots = self.store.open(&key).unwrap_or_default().dots();

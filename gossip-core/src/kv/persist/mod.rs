@@ -33,7 +33,7 @@ pub(crate) struct Persisted {
 }
 
 impl Persisted {
-    /// Decodes a store that must span the entire input. Empty input is an empty store.
+    /// Decodes a store, which must span the entire input. Empty input yields an empty store.
     pub(crate) fn read(mut reader: Reader<'_>) -> Option<Self> {
         if reader.rest().is_empty() {
             return Some(Self { runs: Vec::new(), items: Vec::new(), trailer: Trailer::default() });
@@ -49,10 +49,11 @@ impl Persisted {
 /// The position from which an incremental snapshot continues.
 #[derive(Debug)]
 pub(crate) enum SnapshotCursor {
-    /// Continue with the keys that have content, after this key or from the start.
+    /// Continue with the keys that have content, starting after the given key, or at the first key if it is `None`.
     Live(Option<Key>),
     /// Continue with the tombstones and expired entries, from this sequence number.
     DeadEntries(u32),
+    /// All keys have been written.
     End,
 }
 
@@ -118,8 +119,8 @@ impl<P: Peer> KvState<P> {
         self.persist_runs(out);
         let mut trailer = Vec::new();
         let count = self.store.len() as u32 + Trailer::with_unix_ms(date).with_all(self).put(&mut trailer);
-        // Reserve all the space up front. Otherwise each reallocation would copy a large store and briefly hold it
-        // twice.
+        // Reserve all the space up front. Otherwise each reallocation would copy the buffer, and briefly keep two
+        // copies of a large store in memory.
         let size = |(key, item): (&Key, Item)| 26 + key.as_ref().len() + item.size();
         out.reserve_exact(self.store.iter().map(size).sum::<usize>() + trailer.len() + 16);
         out.extend_from_slice(&count.to_be_bytes());
@@ -178,7 +179,7 @@ pub struct Writes {
     /// The items, encoded as in a snapshot.
     items: Vec<u8>,
     count: u32,
-    /// The last write that was added, which is retained across calls to `take`.
+    /// The writer and counter of the last write that was added. `take` does not reset this field.
     last: (Identity, u64),
     /// The Unix time, in milliseconds, of the last write with a TTL.
     date: Option<u64>,

@@ -8,7 +8,9 @@
 //! Unix time in ms, or 0 | rejected | for the skipped and the dropped writes: capacity, removed, older, recent
 //! ```
 //!
-//! The numbers are varints, and the other fields are causal contexts. `removed` is only used in journal records.
+//! The time and each `capacity` are varints, and the other fields are encoded as causal contexts. The last four fields
+//! appear twice, once for each list of writes in doubt: `skipped`, then `dropped`. `older` and `recent` are the list's
+//! two halves. `removed` is only used in journal records.
 
 use alloc::vec::Vec;
 
@@ -113,8 +115,8 @@ impl Trailer {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Removes the writes that this node has already seen from the trailer's lists of writes in doubt. What the node
-    /// knows about those writes now takes precedence over the saved state.
+    /// Removes the writes that this node has already seen from the trailer's lists of writes in doubt, because the
+    /// node's current knowledge of those writes takes precedence over the saved state.
     pub(super) fn discard_known_doubts(&self, trailer: &mut Trailer) {
         for half in trailer.lists.iter_mut().flat_map(|list| &mut list.halves) {
             for (writer, first, last) in core::mem::take(half).runs() {

@@ -1,11 +1,12 @@
 //! Write acknowledgements, which let the application wait until other members have a write to the key-value store.
 //!
 //! This node sends the write to each member that is alive when the wait starts, along with a request for a *receipt*,
-//! which lists the writes that the member has seen. It retries until the member confirms the write. A causal context
-//! that includes the write, or an equal fingerprint, also counts as an acknowledgement.
+//! which lists the writes that the member has seen. It retries until the member confirms the write. A member also
+//! acknowledges the write implicitly if it sends a causal context that includes the write, or a fingerprint that equals
+//! this node's.
 //!
-//! One request covers all the writes awaited from a member. Members are queried a few at a time, in deadline order, so
-//! that waiting for a thousand members does not cause a burst.
+//! One request covers all the writes that a member has yet to acknowledge. Members are queried a few at a time, in the
+//! order in which their requests fall due, so that waiting for a thousand members does not cause a burst of packets.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -103,7 +104,8 @@ struct Asked {
     writes: usize,
     /// When to send the next request.
     due: Instant,
-    /// Number of requests sent to the member since new writes were last sent to it.
+    /// Number of requests sent to the member, which determines the backoff. It is reset when another write is awaited,
+    /// and when the member is sent the writes that its receipt showed to be missing.
     tries: u32,
     /// Whether a request is outstanding.
     open: bool,
@@ -115,7 +117,7 @@ pub(crate) struct PendingAcks {
     writes: BTreeMap<Version, Write>,
     /// Members whose acknowledgement is awaited.
     members: BTreeMap<NodeId, Asked>,
-    /// The same members, ordered by the time of their next request.
+    /// The keys of `members`, ordered by the time of their next request.
     due: BTreeSet<(Instant, NodeId)>,
     /// The rate limit: how many more members may be queried before the given time.
     pace: (usize, Instant),
@@ -345,8 +347,9 @@ impl<P: Peer> KvState<P> {
         if packet.section(tag::KV_RECEIPT, |w| Receipt::Question(writer).write(w)).is_err() {
             return;
         }
-        // Send the writes as pushed entries, which the receiver forwards. Writes that have since been overwritten are
-        // no longer in the store, so they are covered by a delta once the member has responded.
+        // Send the writes as pushed entries, which the receiver forwards. A write that has since been overwritten is no
+        // longer in the store and cannot be sent this way. Once the member has responded, it is sent a delta whose
+        // counter range includes that write.
         let mut entries = lacking.filter_map(|version| Some((version, self.store.find(&version)?)));
         packet.list(tag::KV_ENTRIES, |w| {
             let Some((version, (key, item))) = entries.next() else { return Ok(false) };

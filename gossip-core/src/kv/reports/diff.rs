@@ -55,11 +55,14 @@ pub(in crate::kv) struct Report {
     exchange: Cost,
 }
 
-/// A key that differs: its latest writes on both members, and the last round in which the other member sent it.
+/// A key on which the two members differ.
 #[derive(Debug, Default)]
 struct KeyDifference {
+    /// The key's latest writes on this node.
     here: Vec<Version>,
+    /// The key's latest writes on the other member.
     there: Vec<Version>,
+    /// The last round in which the other member sent the key.
     named: u8,
 }
 
@@ -68,14 +71,15 @@ struct KeyDifference {
 struct Round {
     /// The number of the round, starting at 1.
     number: u8,
-    /// Minimum number of keys expected from the other member. `named` counts those that have arrived.
+    /// Minimum number of keys expected from the other member.
     expected: usize,
+    /// Number of keys that have arrived from the other member in this round.
     named: usize,
     /// Whether reconciliation found a differing range without learning how many keys the other member has in it.
     is_open: bool,
     wants: Vec<Want>,
     tries: u8,
-    /// Whether reconciliation has finished, so that only the other member's keys are outstanding.
+    /// Whether reconciliation has finished, so that the round is only waiting for the other member to send its keys.
     is_naming: bool,
 }
 
@@ -108,8 +112,8 @@ impl Report {
         }
     }
 
-    /// Records a difference that reconciliation has found. Adds the affected local keys to the report, and counts how
-    /// many keys the other member is expected to send.
+    /// Records a difference that reconciliation has found. Adds the affected local keys to the report, and updates the
+    /// number of keys that the other member is expected to send.
     fn find(&mut self, store: &Store, found: &Found) {
         let index = store.index();
         for slot in index.ours(found) {
@@ -210,7 +214,8 @@ impl<P: Peer> KvMut<'_, P> {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Ends a comparison that has timed out, and starts the requested one if no other is running.
+    /// Ends any comparison that has timed out. Then starts the comparison that the application has requested, unless
+    /// another one is running.
     pub(in crate::kv) fn diff_if_due(&mut self, cx: &mut Cx<'_, P>) {
         let running = &mut self.comparison.running;
         let over = running.take_if(|running| running.deadline().is_some_and(|deadline| deadline <= cx.now));

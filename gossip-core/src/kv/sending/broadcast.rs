@@ -43,8 +43,8 @@ pub(crate) const TOPIC: &[u8] = crate::reserved::topic::KV;
 const DATAGRAM_MESSAGE_LIFETIME: Duration = Duration::from_secs(5);
 /// Minimum time for which members cache and forward a message that is larger than a datagram.
 ///
-/// This lifetime is long enough for slow links, because broadcast delivers such a message more cheaply than
-/// anti-entropy. It is kept short enough that stale values do not accumulate when writes exceed the capacity of
+/// Broadcast delivers such a message more cheaply than anti-entropy does, so the lifetime must be long enough for slow
+/// links. It must also be short enough that stale values do not accumulate when the write rate exceeds the capacity of
 /// the links.
 pub(in crate::kv) const LONG_MESSAGE_LIFETIME: Duration = Duration::from_secs(30);
 /// Members cache and forward every message for at least this many typical round-trip times.
@@ -178,7 +178,8 @@ impl<P: Peer> KvState<P> {
             return false;
         }
 
-        // If there are unsent writes but no timer, the node held them back while it knew no other member.
+        // If there are unsent writes but no timer, the node held them back while it knew no other member, so they are
+        // due now.
         has_timer_expired || (self.push_at.is_none() && unsent_writes > 0)
     }
 
@@ -244,7 +245,7 @@ impl<P: Peer> KvState<P> {
             let size = key.name().len() + item.size();
             if size >= mtu {
                 // Bulk messages are only for small writes, and this key is too large for a datagram. `next_message`
-                // encodes it in a long message instead.
+                // encodes it in an ordinary message that is larger than a datagram instead.
                 return None;
             }
             backlog_bytes += size;

@@ -32,7 +32,7 @@ impl WriteHandoff {
         }
     }
 
-    /// Returns the number of writes to hand off that no other member is known to have.
+    /// Returns how many of the writes being handed off are not yet known to have reached another member.
     pub(crate) fn unconfirmed<P: Peer>(&self, kv: &KvState<P>) -> u64 {
         self.last_counter.saturating_sub(kv.confirmed_through)
     }

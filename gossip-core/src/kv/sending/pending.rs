@@ -41,7 +41,7 @@ struct PendingChange {
     removed: BTreeSet<Dot<Identity>>,
 }
 
-/// The parts of a large item's state before a write that [`PendingChanges`] needs to track the change.
+/// The state of a large item before a write, reduced to the fields that [`PendingChanges`] needs to track the change.
 pub(in crate::kv) struct PreviousState {
     heads: SmallVec<[Dot<Identity>; 2]>,
     dots: SmallVec<[Dot<Identity>; 2]>,
@@ -62,8 +62,10 @@ impl PreviousState {
     }
 }
 
-/// Whether the item's encoding is at least `len` bytes long. Every dot is encoded with a node id, so for a large set or
-/// map, the ids alone reach `len` and the full size need not be computed.
+/// Whether the item's encoding is at least `len` bytes long.
+///
+/// Every dot is encoded with a node id. In a large set or map, these ids alone add up to `len` bytes, which avoids
+/// computing the full size.
 fn is_at_least(item: &Item, len: usize) -> bool {
     let mut id_bytes = 0;
     item.content().dots(&mut |writer, _| id_bytes += writer.id.as_bytes().len());
@@ -99,8 +101,8 @@ impl PendingChanges {
 
         // A change cannot depend on a write that this node has not sent yet, because no other member has that write.
         let is_unsent = |dot: &Dot<Identity>| dot.writer == write.writer && dot.counter >= change.first_counter;
-        // Send the whole key if it had expired, because receivers may have dropped it. A deletion is also sent in full,
-        // so that receivers recognise it as one and do not let it affect the TTL.
+        // Send the whole key if it had expired, because receivers may have dropped it. Also send a deletion in full, so
+        // that receivers recognise it as a deletion and do not let it affect the key's TTL.
         let needs_whole_key = before.is_expired || after.is_deletion() || !after.is_visible() && before.has_ttl;
         if needs_whole_key || self.by_key.len() == MAX_TRACKED_KEYS || change.base.iter().any(is_unsent) {
             return;

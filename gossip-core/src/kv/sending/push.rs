@@ -67,7 +67,7 @@ impl RumourQueue {
     /// Writes as many rumours into the packet as fit, each at most once. Returns how many were written.
     pub(crate) fn write(&mut self, store: &Store, now: Instant, packet: &mut Writer<'_>) -> usize {
         let mut unvisited = self.queue.len();
-        // The packet calls the closure for one entry at a time, until it returns false or runs out of space.
+        // `list` calls the closure once per entry, until the closure returns false or the packet is full.
         packet.list(wire::tag::KV_ENTRIES, |list| {
             while unvisited > 0 {
                 let Some(rumour) = self.queue.front().copied() else { break };
@@ -92,7 +92,8 @@ impl RumourQueue {
 }
 
 impl<P: Peer> KvState<P> {
-    /// Schedules a write that is new to this node for sending, as a broadcast message or as a rumour.
+    /// Schedules the sending of a write that this node has just made or received, as a broadcast message or as a
+    /// rumour.
     pub(in crate::kv) fn schedule_push(&mut self, cx: &mut Cx<'_, P>, version: Version) {
         self.steady_writes.record_push(cx.now);
         #[cfg(feature = "broadcast")]

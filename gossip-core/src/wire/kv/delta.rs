@@ -83,10 +83,13 @@ impl<'a> Delta<'a> {
 /// | 128 | the value length has changed |
 ///
 /// These fields follow, if the flags call for them: the number of skipped writes minus one, TTL in milliseconds, key
-/// length, key, timestamp, value length, value. Integers are varints. A timestamp is the difference in milliseconds
-/// (modulo 2^48) times two, plus one if a nonzero logical counter follows.
+/// length, key, timestamp, value length, value. Integers are varints.
 ///
-/// The previous timestamp and lengths are initially zero. Only registers update the timestamp and the value length.
+/// A timestamp is encoded as twice its difference from the previous timestamp, in milliseconds modulo 2^48. If its
+/// logical counter is nonzero, 1 is added to that number and the counter follows.
+///
+/// The previous timestamp and lengths are initially zero. Only entries that set a plain value update the previous
+/// timestamp and value length.
 #[derive(Clone, Copy, Debug)]
 pub struct Previous {
     counter: u64,

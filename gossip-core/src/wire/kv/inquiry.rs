@@ -7,7 +7,8 @@ use super::super::codec::{DecodeError, Item, List, NoSpace, Reader};
 use super::{MAX_KEY, counter};
 use crate::identity::{Identity, NodeId};
 
-/// The body of [`tag::KV_INQUIRY`](crate::wire::tag::KV_INQUIRY): a kind (1 byte), then its fields. Each id has 16 bytes.
+/// The body of [`tag::KV_INQUIRY`](crate::wire::tag::KV_INQUIRY): a kind (1 byte), then the fields of that kind. Member
+/// ids are written in full (16 bytes) instead of as references to the packet's id list.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Inquiry<'a> {
@@ -43,8 +44,10 @@ pub enum Inquiry<'a> {
         /// The keys, each with its heads: the writes that have not been superseded on the sender.
         keys: List<'a, KeyHeads<'a>>,
     },
-    /// Kind 4: the response to `AskHeads`. A key is listed if the responder has merged all of its writes from the
-    /// request. It is also listed if, on the responder, it is absent, holds only a plain value or has expired.
+    /// Kind 4: the response to `AskHeads`. It lists a requested key in either of these cases:
+    ///
+    /// - The responder has merged all the heads that the request gave for the key.
+    /// - On the responder, the key is absent, holds only a plain value or has expired.
     Heads {
         /// The request id (4 bytes).
         number: u32,
