@@ -12,7 +12,8 @@ use crate::peer::Peer;
 use crate::relay::Advert;
 use crate::time::Instant;
 
-/// This node's direct observations of a member. There are often none, because most members ping only a few others.
+/// This node's direct observations of a member. Both fields are often `None`, because most members ping only a few
+/// others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hearing {
     /// When the member last pinged this node.
@@ -43,8 +44,8 @@ pub struct Member<'a, P> {
 }
 
 impl<'a, P: Peer> Member<'a, P> {
-    /// Returns the name set with [`Node::set_name`](crate::Node::set_name), or the agent's name. It is stored in the
-    /// metadata.
+    /// Returns the name set with [`Node::set_name`](crate::Node::set_name) or, if the member is an agent, the agent's
+    /// name. The name is stored in the metadata.
     pub fn name(&self) -> Option<&'a str> {
         name::read(self.metadata)
     }
@@ -87,7 +88,7 @@ impl<'a, P: Peer> Member<'a, P> {
 /// A view of the member table, including this node. It is returned by [`crate::Node::members`], and is cheap to create.
 ///
 /// A node that restarted from its journal also lists the previously known members that it has not seen since the
-/// restart. They appear as down once `membership.join_timeout` has passed after startup.
+/// restart. Those members appear as down once `membership.join_timeout` has passed after startup.
 #[derive(Clone, Copy, Debug)]
 pub struct Members<'a, P> {
     table: &'a Table<P>,
@@ -158,8 +159,8 @@ impl<'a, P: Peer> Members<'a, P> {
 
     /// Returns the details of why a member was declared down.
     ///
-    /// A member that was down and was then marked as left keeps them. Returns `None` for a member that has not been
-    /// seen since this node restarted. Takes constant time.
+    /// The details remain available if the member is later marked as left. Returns `None` for a member that has not
+    /// been seen since this node restarted. Takes constant time.
     pub fn why(&self, id: NodeId) -> Option<&'a Verdict> {
         self.table.state(self.table.find(id)?).verdict()
     }

@@ -42,8 +42,8 @@ impl<P: Peer> Membership<P> {
         self.compare_tables(cx, from, ping.probe.fingerprint);
     }
 
-    /// Queues the ack for a ping, unless this node is leaving or the ping suggests an id conflict. Those cases have
-    /// their own responses.
+    /// Queues the ack for a ping, unless this node is leaving or the ping suggests an id conflict. In those cases, it
+    /// responds with its leave announcement or with a ping of its own instead.
     fn answer_ping(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, ping: Ping) {
         if !self.answer_ping_if_leaving(cx, from) && !self.pinged_by_namesake(cx, from) {
             let with_coordinate = from.is_known() && self.coordinates.is_due_in_ack(ping);
@@ -61,8 +61,8 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn handle_possible_replay(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(ping) => self.answer_ping(cx, from, ping),
-            // Every packet from an older generation with this node's id looks like a replay. However, an ack that
-            // echoes the number of a pending ping to that node must be fresh.
+            // If another node uses this node's id with an older generation, all its packets look like replays. However,
+            // an ack that echoes the number of a pending ping to that node must be fresh.
             Section::Ack(probe) if self.on_conflict_probe_ack(cx, from, probe.number) => (),
             Section::Join(join) => self.handle_join(cx, from, &join),
             Section::WhoAreYou => self.handle_who_are_you(cx, from),
@@ -113,9 +113,9 @@ impl<P: Peer> Membership<P> {
 
         let timeout = response_timeout(cx, row);
         if let Some(number) = cx.uplink.backlog.ask(cx.now, timeout, cx.rng) {
-            // These pings all go to the same member, so the size limit keeps piggybacked gossip out of them. A leaving
-            // node sets no limit, because it needs the piggybacked data to learn which of its writes others are
-            // missing.
+            // Limit the packet size to keep gossip from being piggybacked on these pings, because they all go to the
+            // same member. A leaving node sets no limit, because it needs the piggybacked data to learn which of its
+            // writes others are missing.
             let max_len = self.accepts_commands().then_some(crate::path::size::SHORT as u32);
             let to = Target { max_len, ..Target::to(addr) };
             self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
@@ -266,8 +266,8 @@ impl<P: Peer> Membership<P> {
 
     /// Compares the sender's table fingerprint with the local one, and schedules anti-entropy if they differ.
     ///
-    /// An unknown sender is recorded so that this node can join it later. If this node considers the sender down, it
-    /// notifies the sender.
+    /// An unknown sender is recorded so that this node can send it a join request later. If this node considers the
+    /// sender down, it notifies the sender.
     fn compare_tables(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
         let has_room = cx.table.live().len() < cx.config.membership.max_members;
         let is_new = from.row.map_or(has_room, |index| cx.table.row(index).member.generation < from.sender.generation);
@@ -301,8 +301,9 @@ impl<P: Peer> Membership<P> {
 
     #[cfg_attr(feature = "fast", cold)]
     fn notify_down_sender(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex) {
-        // A tentative failure is normally rechecked first, with a datagram ping to the member's advertised address. If
-        // this packet arrived any other way, skip the recheck and tell the sender that it was declared down.
+        // If this node declared the sender down during a possible partition, it normally rechecks the sender first,
+        // with a datagram ping to its advertised address. That works only if this packet was a datagram from that
+        // address. Otherwise, skip the recheck and tell the sender that it was declared down.
         let can_recheck = from.is_known() && from.lane == Lane::Datagram;
         if !can_recheck || self.may_correct(cx, from, index) {
             self.send_verdict(cx, from, index);

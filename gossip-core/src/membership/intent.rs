@@ -22,7 +22,7 @@ pub(crate) enum Intent {
     },
     /// A path MTU probe: a ping padded to the maximum datagram size.
     PathProbe(u32),
-    /// A ping that checks for an id conflict, involving either this node or another member.
+    /// A ping that checks whether two nodes are using the same id, which can be this node's id or another member's.
     ConflictProbe(u32),
     /// This node's leave announcement, with a ping to get it acknowledged.
     Goodbye(u32),
@@ -43,7 +43,7 @@ pub(crate) enum Intent {
         generation: u64,
     },
     WhoAreYou,
-    /// A packet that only carries piggybacked updates.
+    /// A dedicated gossip packet, which carries only pending updates and short notices of updates.
     Gossip,
     Records(SmallVec<[MemberIndex; 4]>),
     /// A record stating that a member known only from before this node's restart has left.

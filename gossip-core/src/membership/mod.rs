@@ -98,7 +98,7 @@ pub(crate) struct Membership<P> {
     lazy: Lazy,
     /// Which member to ping in each probe interval.
     schedule: Schedule,
-    /// The times by which other members have promised to ping this node.
+    /// The deadlines for the next heartbeat pings that other members have promised to send to this node.
     promises: Promises,
     /// This node's probes that are waiting for an ack.
     checks: Checks,
@@ -108,12 +108,12 @@ pub(crate) struct Membership<P> {
     responders: Responders,
     roll_call: RollCall,
     minority: Minority,
-    /// This node declares no member down before this time, because a key rotation is in progress.
+    /// The end of the grace period for a key rotation. Until then, this node does not declare any member down.
     #[cfg(feature = "access")]
     key_changes_until: Instant,
     /// Counts recent reports of failures that proved false.
     false_verdicts: FalseVerdicts,
-    /// When a section last arrived from the address of a known member.
+    /// When this node last received a membership message from the address of a known member.
     last_heard_at: Instant,
     /// The times at which live members were marked down, within the last minute.
     recent_failures: VecDeque<Instant>,
@@ -243,9 +243,9 @@ impl<P: Peer> Membership<P> {
         Ok(())
     }
 
-    /// Whether to process all sections from this sender. The sender must use a member's address, have its identity in
-    /// the table, or be a contact. Other senders are limited to requests and responses, because a single forged packet
-    /// could otherwise redirect all traffic for a member to an arbitrary address.
+    /// Whether to process all sections of a packet from this sender. The sender must use a member's address, have its
+    /// identity in the table, or be a contact. From any other sender, only requests and responses are processed,
+    /// because a single forged packet could otherwise redirect all traffic for a member to an arbitrary address.
     pub(crate) fn accepts_sections_from(&self, table: &Table<P>, source: &Source<'_, P>) -> bool {
         source.is_known()
             || source.row.is_some_and(|row| table.row(row).member == source.sender)
@@ -379,9 +379,9 @@ impl<P: Peer> Protocol<P> for Membership<P> {
                 return Self::write_padding(packet);
             }
             Intent::ConflictProbe(number) | Intent::Goodbye(number) => {
-                // Include this node's record. In a goodbye, the record announces that this node is leaving. In a
-                // conflict probe, it makes the request longer than the response, as the anti-amplification limit
-                // requires.
+                // Include this node's record. In a goodbye, the record announces that this node is leaving. In a probe
+                // for a duplicate id, it makes the request longer than the response, which the receiver's
+                // anti-amplification limit would otherwise block.
                 self.write_records(cx, &[ME], packet);
                 Section::Ping(Ping { probe: Probe { number, fingerprint }, promise: 0 })
             }

@@ -103,8 +103,8 @@ impl<P: Peer> Membership<P> {
                 self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Gossip);
             }
         }
-        // Schedule another round. The packets have not been encoded yet, so only that round can tell whether any
-        // updates remain.
+        // Schedule another round even if this one may empty the queue. Updates are dequeued only when the packets are
+        // encoded, so it is not known yet whether any will remain.
         if updates || profiles {
             let config = &cx.config.membership;
             let is_urgent = updates || !self.profiles.is_stalled();

@@ -10,7 +10,7 @@ pub(crate) enum AddressSource {
     Snapshot,
     /// A contact's DNS name has changed to resolve to this address, which may belong to another cluster.
     MovedName,
-    /// The application supplied the address, but it is retried only while this node has no peers.
+    /// The application supplied the address, but this node retries it only while it has no peers.
     Fallback,
     /// A contact's DNS name resolves to this address.
     Name,

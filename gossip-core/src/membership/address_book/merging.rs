@@ -1,10 +1,12 @@
 //! Decides whether a join request may merge two clusters. Addresses get reused, so the node that responds may belong to
 //! an unrelated cluster.
 //!
-//! Only a join to a contact (seed node) can merge clusters. The merge is allowed if no member has ever been seen at
-//! that address, if this node has no peers, or if the response shows that both nodes belong to the same cluster. The
-//! response shows this if it comes from a known member id or, for an address from a DNS name, if the responder has the
-//! same keyring.
+//! Only a join to a contact (seed node) can merge clusters, and only in one of these cases:
+//!
+//! - No member has ever been seen at the contact's address.
+//! - This node has no peers.
+//! - The response shows that both nodes belong to the same cluster: either the responder has a known member id, or its
+//!   address came from a DNS name and it has the same keyring.
 
 use super::AddressBook;
 use super::entry::{Entry, State};

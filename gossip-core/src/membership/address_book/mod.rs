@@ -125,7 +125,7 @@ impl<P: Peer> AddressBook<P> {
 }
 
 impl<P: Peer> Membership<P> {
-    /// Stops retrying an address whose DNS name is no longer a contact.
+    /// Stops retrying an address that came from a contact's DNS name, unless the address was also passed to `join`.
     pub(crate) fn forget_contact(&mut self, addr: &P) {
         if self.address_book.remove_name(addr) {
             self.handshakes.remove(addr);

@@ -31,7 +31,8 @@ const EAGER_MEMBERS: usize = 8;
 pub(super) struct RetryTimer {
     round_at: Instant,
     early_at: Option<Instant>,
-    /// Whether to retry every `membership.join_retry` while none of the contacts' DNS names leads to a member.
+    /// Whether a contact is needed urgently. If so, this node retries every `membership.join_retry` until one of the
+    /// addresses resolved from the contacts' DNS names has a live member.
     is_urgent: bool,
 }
 
@@ -135,8 +136,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Retries a contact regardless of backoff, and allows a merge, because all contacts may have restarted and created
-    /// a new cluster id.
+    /// Retries a contact regardless of backoff. The join may merge two clusters, because all contacts may have
+    /// restarted and created a new cluster id.
     pub(crate) fn join_as_if_alone(&mut self, cx: &mut Cx<'_, P>) {
         self.retry_contact(cx, true, &|entry| entry.source != AddressSource::Snapshot);
     }
@@ -156,8 +157,8 @@ impl<P: Peer> Membership<P> {
     pub(in crate::membership) fn ping_a_down_member(&mut self, cx: &mut Cx<'_, P>) -> Option<MemberIndex> {
         let index = cx.table.random_down(cx.rng)?;
         let number = self.recheck_number(cx, index);
-        // `DEAF` tells the member not to treat this ping as proof of connectivity, because the member may be able to
-        // receive but not send.
+        // The member may be able to receive packets but not send them. `DEAF` tells it not to treat this ping as proof
+        // of connectivity.
         self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Ping { number, promise: Ping::DEAF });
         Some(index)
     }

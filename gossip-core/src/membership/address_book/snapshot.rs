@@ -21,8 +21,8 @@ use crate::time::Instant;
 
 /// Maximum number of snapshot members to which join requests are sent at startup.
 const INITIAL_JOINS: usize = 8;
-/// Maximum number of down or absent members in a snapshot. On restore, up to this many of its live members are also
-/// tracked as absent.
+/// Maximum number of down or absent members in a snapshot. When a snapshot is restored, up to this many entries from
+/// each end of its list are tracked as absent.
 const MAX_SAVED: usize = 64;
 /// Maximum number of live members in a snapshot. One responsive member is enough to rejoin, and the limit keeps it
 /// cheap to rewrite the list on every change.
@@ -42,7 +42,8 @@ pub(super) struct Restored<P> {
     /// member's current hints arrive later, with its profile.
     hinted: Vec<SavedMember<P>>,
     expires_at: Instant,
-    /// The cluster size before the restart, or 0 if the former members' ids are known.
+    /// The cluster size before the restart, which is used to estimate how many members are absent. It is 0 if their ids
+    /// are known, because no estimate is needed then.
     cluster_size: usize,
 }
 
@@ -82,7 +83,8 @@ impl<P: Peer> AddressBook<P> {
         }
     }
 
-    /// Returns a random absent address to retry. All of them expire `membership.forget_after` after startup.
+    /// Returns the address of a random absent member to retry. All such addresses expire `membership.forget_after`
+    /// after startup.
     pub(super) fn random_remembered(&mut self, cx: &mut Cx<'_, P>) -> Option<P> {
         if cx.now >= self.restored.expires_at {
             self.restored = Restored::new();
@@ -127,8 +129,8 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let config = &cx.config.membership;
-        // Try both the first entries and some random ones. The live members come first in the list, but the snapshot
-        // does not record how many there are.
+        // The list starts with the members that were live, but the snapshot does not record how many there were.
+        // Therefore try both the first entries and some random ones.
         let random = (0..INITIAL_JOINS / 2).map(|_| &members[cx.rng.below(members.len())]);
         let first = if members.len() <= INITIAL_JOINS { INITIAL_JOINS } else { INITIAL_JOINS / 2 };
         let asked: Vec<_> = members.iter().take(first).chain(random).collect();

@@ -31,7 +31,8 @@ const MAX_TIMED_PINGS: usize = 8;
 /// Maximum number of probes that are remembered after ending without an ack, so that late acks still yield round-trip
 /// samples.
 const MAX_UNANSWERED: usize = 32;
-/// The age at which an unacknowledged probe, kept in case its ack arrives late, can be evicted.
+/// How long a probe that ended without an ack is kept in case the ack arrives late, measured from its first ping. After
+/// that, a newer probe can evict it.
 const MAX_LAG: Duration = Duration::from_secs(30);
 /// The sentinel index for a member that has no open check (in-flight probe).
 pub(in crate::membership) const NONE: u16 = u16::MAX;
@@ -90,7 +91,7 @@ pub(in crate::membership) struct Check {
     pub(super) pings_sent: u32,
     /// Number of pings that were sent before this process last stalled.
     pings_before_stall: u32,
-    /// A ring buffer of the most recent send times, indexed by attempt.
+    /// A ring buffer of the times at which the most recent pings were sent, indexed by attempt.
     sent_at: [Instant; MAX_TIMED_PINGS],
     /// When a response of any kind last arrived from the member.
     pub(in crate::membership) last_response: Option<Instant>,
@@ -143,7 +144,8 @@ impl Check {
     }
 }
 
-/// All open checks (in-flight probes). The member table stores each member's index into `open`.
+/// All open checks (in-flight probes). For each member being probed, the member table stores the position of its check
+/// in `open`.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Checks {
     open: Vec<Check>,
@@ -213,8 +215,8 @@ impl Checks {
     }
 
     /// Retains a closed check whose acks may still arrive. If the list is full, the new check is dropped unless the
-    /// oldest has expired. Always evicting the oldest would discard checks before their acks arrive when many members
-    /// are slow.
+    /// oldest has expired. If the oldest were always evicted instead, checks would be discarded before their acks
+    /// arrive whenever many members are slow.
     pub(super) fn await_late_acks(&mut self, now: Instant, check: Check) {
         if self.unanswered.front().is_some_and(|oldest| oldest.age(now) >= MAX_LAG) {
             self.unanswered.pop_front();

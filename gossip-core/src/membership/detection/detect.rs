@@ -68,8 +68,8 @@ impl<P: Peer> Membership<P> {
             self.intents.push(cx.stats, Target::member(cx.table, index), Intent::PingAnyGeneration(number));
         }
 
-        // The promised time until the next ping is encoded in hundredths of a second, with 0 for none. `DEAF` means
-        // that this node receives no packets.
+        // The promised time until the next ping is encoded in hundredths of a second, with 0 for none. `DEAF` is sent
+        // instead if this node is receiving no packets.
         let to_hundredths = |time| u16::try_from(millis(time).div_ceil(10)).unwrap_or(0) % Ping::DEAF;
         let promise_field = if self.is_isolated(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
         let to = Target::member(cx.table, index);
@@ -118,7 +118,8 @@ impl<P: Peer> Membership<P> {
             cx.table.loss.sample(false);
         }
 
-        // Skip one ping on a slow path, because a second timeout would delay the indirect probes for too long.
+        // On a slow path, skip the second direct ping, because waiting for its timeout would delay the indirect probes
+        // for too long.
         let is_slow_path = check.age(cx.now) >= cx.config.membership.probe_timeout;
         if check.pings_sent < DIRECT_PINGS - u32::from(is_slow_path) {
             self.queue_ping(cx, index, None);
@@ -153,7 +154,8 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Adds the report that a member is down or has left to a packet for that member, so that the member can refute it.
-    /// The report is added only between the probe's first and second pings, and never while false reports are frequent.
+    /// This happens only after the first ping that verifies the report and before the second, and never while false
+    /// reports are frequent.
     pub(crate) fn write_claim_against(
         &self,
         now: Instant,
@@ -172,7 +174,7 @@ impl<P: Peer> Membership<P> {
     /// Whether the member is overloaded rather than down: its ack is overdue, but a ping or another response has
     /// arrived from it since the ack was due.
     ///
-    /// Pings marked as `DEAF`, whose sender receives no packets, do not count.
+    /// A ping marked as `DEAF` does not count, because that flag means that its sender is receiving no packets.
     pub(in crate::membership) fn is_slow_but_alive(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(cx.table, index) else { return false };
         let timeout = ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
@@ -180,8 +182,8 @@ impl<P: Peer> Membership<P> {
         check.last_response.is_some_and(|at| at > ack_due) || cx.table.state(index).was_heard_after(ack_due)
     }
 
-    /// If the sender is being probed, records that it has responded. Even a late response proves that the sender can
-    /// receive and send.
+    /// Records a response from a member that this node is probing. Even a late response proves that the member can
+    /// receive and send packets.
     pub(in crate::membership) fn record_response(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>) {
         let check = from.row.and_then(|index| self.checks.get_mut(cx.table, index));
         if let Some(check) = check.filter(|check| check.member == from.sender) {
@@ -189,7 +191,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Records that a live member has pinged this node, and when it promises to send its next ping.
+    /// Records a ping from a live member. If the ping promises another one, also records when that next ping is due.
     pub(in crate::membership) fn record_incoming_ping(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, ping: Ping) {
         let Some(index) = from.row.filter(|_| ping.promise != Ping::DEAF) else { return };
         let row = cx.table.row(index);
@@ -287,8 +289,8 @@ impl<P: Peer> Membership<P> {
     fn on_rtt_sample(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) {
         let has_caught_up = cx.table.record_rtt(cx.now, index, rtt);
         if has_caught_up {
-            // This node has just recovered from a period of reading all packets late. Shorten the timeouts of in-flight
-            // probes, which that lag inflated.
+            // This node was slow to read its incoming packets and has just caught up. That lag inflated the timeouts of
+            // the in-flight probes, so shorten them.
             let deadline = cx.now + cx.table.typical_response_timeout() + cx.config.membership.probe_timeout;
             for check in self.checks.iter_mut() {
                 check.deadline = check.deadline.min(deadline);

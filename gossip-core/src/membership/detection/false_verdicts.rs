@@ -1,6 +1,6 @@
-//! Counts the *verdicts* (declarations that a member is down) from other members that turn out to be false. While they
-//! are frequent, verdicts are verified before they are forwarded. This limits the traffic that a malicious member can
-//! cause, without affecting any timeout.
+//! Counts the *verdicts* (declarations that a member is down) from other members that turn out to be false. While false
+//! verdicts are frequent, this node verifies each verdict before forwarding it. This limits the traffic that a
+//! malicious member can cause, without affecting any timeout.
 
 use core::time::Duration;
 

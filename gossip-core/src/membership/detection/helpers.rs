@@ -1,10 +1,10 @@
 //! Indirect probing, the second stage of a [check](super::detect), for both the requester and its *helpers*. In each
 //! *round*, the requester pings the unresponsive member and asks a few helpers to do the same.
 //!
-//! Replies from helpers show that the requester is not isolated. Without them it *abstains* from reporting the member
-//! (Lifeguard, arXiv 1707.00788 §IV-A), which protects the cluster from false reports. The application still sees the
-//! member as suspect, and the rounds continue until the member responds, helpers reply, or the requester [declares it
-//! down alone](Membership::try_declare_down_alone).
+//! Replies from helpers show that the requester is not isolated. Without such replies, the requester *abstains* from
+//! reporting the member (Lifeguard, arXiv 1707.00788 §IV-A), which protects the cluster from false reports. The
+//! application still sees the member as suspect, and the rounds continue until the member responds, helpers reply, or
+//! the requester [declares it down alone](Membership::try_declare_down_alone).
 
 use core::time::Duration;
 
@@ -24,17 +24,17 @@ use crate::relay::Signal;
 use crate::wire::membership::{PingReply, PingRequest};
 
 /// Number of replies from helpers (the members asked to ping the target) that are required before a member is reported
-/// as suspect. They may come from the same helper in different rounds.
+/// as suspect. Replies from the same helper in different rounds count separately.
 const MIN_REPLIES: usize = 2;
 /// After this many rounds of indirect probes with too few replies, this node assumes that it may be isolated and
 /// *abstains* from reporting the target.
 ///
-/// With a slow event loop, it abstains after the first round.
+/// If its event loop is slow, the node abstains after the first round.
 const ROUNDS_BEFORE_ABSTENTION: u8 = 3;
 /// Minimum number of rounds of indirect probes in a cluster that uses relays, to allow time for finding a relay.
 const MIN_ROUNDS_WITH_RELAYS: u8 = 2;
-/// Replaces `MIN_ROUNDS_WITH_RELAYS` while this node is still fetching member profiles, because one of them may list
-/// the relay that it needs.
+/// Replaces `MIN_ROUNDS_WITH_RELAYS` while this node is still fetching member profiles, because one of those profiles
+/// may list a relay that can reach the target.
 const MIN_ROUNDS_WITHOUT_PROFILES: u8 = 6;
 /// The duration of a relay search, in ack timeouts. The search sends its last probes after two timeouts, and their
 /// responses take two more.
@@ -116,7 +116,8 @@ impl<P: Peer> Membership<P> {
         self.set_check_timer(cx, index, cx.config.membership.probe_interval);
     }
 
-    /// Whether any member has responded during the last two iterations of a slow event loop.
+    /// Whether any member has responded within the last two iterations of this node's event loop. This is meaningful
+    /// only if the loop is slow.
     fn has_recent_response(&self, cx: &Cx<'_, P>) -> bool {
         let recently = cx.now.saturating_sub(timing::loop_interval(cx) * 2);
         self.responders.since(recently).next().is_some()
@@ -161,7 +162,7 @@ impl<P: Peer> Membership<P> {
     /// Handles a round of indirect probes that ended without an ack, by suspecting the member, starting another round,
     /// or abstaining from a report because this node may be isolated.
     ///
-    /// A member that has shown other signs of life is not suspected.
+    /// The member is not suspected if a ping or another response has arrived from it since its ack was due.
     pub(super) fn on_round_timeout(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let is_suspect = cx.table.row(index).status == Status::Suspect;
         if is_suspect && !self.is_slow_but_alive(cx, index) && self.try_declare_down_alone(cx, index) {
@@ -261,8 +262,8 @@ impl<P: Peer> Membership<P> {
         let number = cx.rng.u32();
         let row = cx.table.row(index);
         let requester = Requester { addr: from.addr.clone(), request_number: request.number };
-        // Drop the request if this node's own probes are backlogged. The ping would be sent too late to help, and would
-        // delay this node's acks further.
+        // Drop the request if this node's own pings and acks are still waiting to be sent. The requested ping would be
+        // sent too late to help, and would delay this node's acks further.
         if !timing::is_output_delayed(cx) && self.indirect.begin(index, row.member, requester, number, retry_at) {
             self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Ping { number, promise: 0 });
         } else {

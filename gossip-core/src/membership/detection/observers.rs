@@ -1,7 +1,7 @@
 //! Selects a member's *observers*, the few members that decide whether it has failed.
 //!
-//! They are the highest-ranked members by rendezvous hashing (Thaler, Ravishankar, IEEE/ACM ToN 1998). All members
-//! compute the same ranking without communication, and a join or departure does not reorder the other members.
+//! The observers are the highest-ranked members by rendezvous hashing (Thaler, Ravishankar, IEEE/ACM ToN 1998). All
+//! members compute the same ranking without communication, and a join or departure does not reorder the other members.
 
 use gossip_collections::SmallVec;
 
@@ -15,8 +15,8 @@ pub(super) const MAX_RANKED: usize = 16;
 
 pub(in crate::membership) type Ranked = SmallVec<[MemberIndex; MAX_RANKED]>;
 
-/// Returns the top `count` observers of `subject` among the alive members, including this node. This scans the whole
-/// table, so call it only for suspected members, not for every packet.
+/// Returns the `count` highest-ranked observers of `subject`. Any alive member is eligible, including this node. This
+/// scans the whole table, so call it only for suspected members, not for every packet.
 pub(super) fn ranked<P: Peer>(table: &Table<P>, subject: MemberIndex, count: usize) -> Ranked {
     highest_ranked(table, subject, count, &mut table.live().iter().map(|at| MemberIndex(*at)))
 }

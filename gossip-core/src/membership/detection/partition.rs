@@ -11,22 +11,26 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// Minimum number of missing members for a partition, unless this node has lost all its peers. Fewer are treated as
-/// individual crashes, whatever the cluster size. This is also the smallest cluster that reports partitions.
+/// Minimum number of members that must be missing before a partition is reported, unless this node has lost all its
+/// peers. If fewer are missing, they are assumed to have crashed individually, whatever the cluster size. A cluster
+/// with fewer members than this never reports a partition.
 const MIN_MISSING: usize = 3;
 /// A partition is reported when at least one in this many known members is missing. A quarter corresponds to one of
 /// four availability zones, and a rack failure or a rolling replacement affects fewer members than that.
 const MIN_MISSING_DIVISOR: usize = 4;
-/// A partition is reported again when the counts have changed by at least 1/N of the known members, where N is this
-/// value.
+/// A partition is reported again when the number of reachable or known members has changed by at least 1/N of the known
+/// members, where N is this value.
 const MIN_CHANGE_DIVISOR: usize = 8;
-/// Maximum delay of a report while the counts keep changing, as a multiple of `suspicion.patience`.
+/// Maximum delay before a partition is reported if the member counts keep changing, as a multiple of
+/// `suspicion.patience`.
 const MAX_REPORT_DELAY_FACTOR: u32 = 4;
 
-/// The number of reachable members, and the cluster size (`roster`), which includes those recently declared down.
+/// The member counts from which a partition is detected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Split {
+    /// The number of members that this node can reach, including itself.
     reachable: usize,
+    /// The cluster size, including the members that were recently declared down.
     roster: usize,
 }
 
@@ -35,7 +39,8 @@ impl Split {
         self.roster - self.reachable
     }
 
-    /// Whether this node has lost all its peers. In a two-member cluster, that is treated as a crash instead.
+    /// Whether this node has lost all its peers. Always false in a two-member cluster, where losing the only peer is
+    /// treated as a crash.
     fn is_alone(self) -> bool {
         self.reachable == 1 && self.roster >= MIN_MISSING
     }

@@ -8,8 +8,8 @@ use crate::identity::Identity;
 use crate::membership::table::row::MemberIndex;
 use crate::time::Instant;
 
-/// Maximum number of pending promises (announced heartbeats), above which new ones are ignored. Members send promises
-/// only to their few observers, so a node usually has far fewer.
+/// Maximum number of pending promises (announced heartbeats). At the limit, promises from additional members are
+/// ignored. Members send promises only to their few observers, so a node usually has far fewer.
 const MAX_PROMISES: usize = 256;
 
 #[derive(Clone, Copy, Debug)]

@@ -31,9 +31,10 @@ use crate::wire::membership::Suspicion;
 /// Number of pings sent to a suspect at the fast rate of four per probe interval. After that, the suspect is pinged
 /// once per interval.
 const MAX_FAST_PINGS: u8 = 24;
-/// Maximum number of timeout extensions before a node declares a member down without confirmations. The timeout is
-/// extended once per member that could have confirmed, because the more members are unresponsive, the more likely the
-/// fault is local.
+/// Maximum number of times that the timeout is extended before a node declares a suspect down without confirmations.
+///
+/// The timeout is extended once for each member that could have confirmed the suspicion. The more of those members stay
+/// silent, the more likely it is that the fault lies with this node.
 const MAX_CONFIRMERS: usize = 5;
 /// Replaces [`MAX_CONFIRMERS`] if another member has also reported the suspect.
 const MAX_CONFIRMERS_IF_SECONDED: u32 = 2;
@@ -43,7 +44,8 @@ const MAX_CONFIRMERS_IF_SECONDED: u32 = 2;
 pub(in crate::membership) enum Evidence {
     /// The member has just responded. Other members that suspect it are notified.
     Fresh,
-    /// An ack that was read late, or another member's veto. It ends only this node's own suspicion.
+    /// The evidence is an ack that this node read late, or another member's veto. It ends only this node's own
+    /// suspicion.
     Stale,
 }
 
@@ -110,8 +112,8 @@ impl<P: Peer> Membership<P> {
 
         let accusations = check.accusations();
         let is_fast_phase = accusations.pings < MAX_FAST_PINGS;
-        // Notify the observers with the first ping, so that they start probing too. Repeat this about once per probe
-        // interval while too few have confirmed, and shortly before the timeout expires.
+        // Notify the observers with the first ping, so that they start probing too. Notify them again about once per
+        // probe interval if too few have confirmed, or if the timeout is about to expire.
         let has_enough_accusers = accusations.accusers.len() >= accusations.needed(&config.suspicion, cx.table);
         let is_decision_near = silent + config.probe_interval >= timeout;
         if accusations.pings == 0
@@ -186,8 +188,8 @@ impl<P: Peer> Membership<P> {
         if cx.now.since(self.minority.recovered_at()) < cx.config.membership.suspicion.patience {
             wait += per_confirmer;
         }
-        // Send enough pings to rule out packet loss, unless this node receives nothing at all, which loss cannot
-        // explain.
+        // Wait until enough pings have failed to rule out packet loss. This is unnecessary if this node receives no
+        // packets at all, because random loss cannot explain that.
         let may_be_loss = check.pings_sent < timing::conclusive_pings(cx) && !self.is_isolated(cx);
         if check.age(cx.now) < wait || may_be_loss {
             return false;
@@ -261,8 +263,8 @@ impl<P: Peer> Membership<P> {
 
         let member = check.member;
         let accusations = check.accusations.take();
-        // Keep waiting for the direct ack. If a path probe or an indirect ping succeeded first, that ack is the only
-        // way to measure how slow the member is.
+        // The member may have been reached over another path or by an indirect ping. Keep waiting for the ack to the
+        // direct ping, because only that ack shows how slow the member is.
         if check.stage != Stage::Direct {
             self.checks.await_late_acks(cx.now, check);
         }
@@ -282,7 +284,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Marks a suspect as alive again. If it was close to being declared down, its next suspicion timeout is longer.
+    /// Marks a suspect as alive again. If at least half of its suspicion timeout had elapsed, the member gets a longer
+    /// timeout the next time that it is suspected.
     fn withdraw_suspicion(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, check: &Check) {
         if cx.table.row(index).status != Status::Suspect {
             return;
@@ -369,8 +372,8 @@ impl<P: Peer> Membership<P> {
             check.silent_since = check.silent_since.min(silent_since);
         }
         let accuser_timeout = Duration::from_millis(u64::from(suspicion.patience) * 100);
-        // Defer the decision until the next ping, because a process that has stalled reads many stale reports in a
-        // burst.
+        // Only record the report here, and decide when the next ping is due. A process that has stalled reads many
+        // stale reports in a burst, and must not declare the suspect down because of them.
         check.accusations().accuse(cx.now, cx.table, from.sender.id, accuser_timeout);
     }
 
@@ -398,7 +401,7 @@ fn is_known_slow<P: Peer>(cx: &Cx<'_, P>, member: Identity) -> bool {
     let Some(index) = cx.table.find(member.id) else { return false };
     let timeout = cx.config.membership.suspicion.patience;
     // If all responses are late, this node may be the slow one. The member's last ping was then already a round trip
-    // old when this node read it, so shorten the window by that much.
+    // old when this node read it, so subtract a round trip from the period that counts as recent.
     let recently = cx.now.saturating_sub(timeout.saturating_sub(cx.table.typical_round_trip()));
     cx.table.live_row(index).is_some_and(|row| row.member == member)
         && timing::is_peer_delayed(cx, index)

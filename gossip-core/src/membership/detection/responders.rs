@@ -1,5 +1,5 @@
-//! Tracks the members that have recently responded to this node. They are preferred for indirect probes when many
-//! members are unresponsive.
+//! Tracks the members that have recently responded to this node. These members are preferred as helpers for indirect
+//! probes when many members are unresponsive.
 
 use gossip_collections::SmallVec;
 

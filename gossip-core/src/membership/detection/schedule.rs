@@ -1,7 +1,7 @@
 //! Selects the member that this node pings in each protocol period (`probe_interval`).
 //!
-//! The node pings its own [observers] in rotation. These pings act as heartbeats: each [promises](super::promises) the
-//! time of the next one, so an observer notices immediately when this node stops responding.
+//! The node pings its own [observers] in rotation. These pings act as heartbeats: each ping [promises](super::promises)
+//! the time of the next one, so an observer notices immediately when this node stops responding.
 //!
 //! Every fifth ping instead goes to the next member of a *round*, which is a shuffled list of all live members (SWIM
 //! §4.3). This ensures that every member is probed even if its observers have failed.
@@ -34,7 +34,7 @@ pub(in crate::membership) struct Schedule {
     period_count: u32,
     /// This node's observers, which it pings in rotation.
     observers: Ranked,
-    /// Position in `observers` of the one that was pinged last.
+    /// The position in `observers` of the most recently pinged observer.
     last_observer_position: usize,
     /// The table revision for which `observers` was computed.
     table_revision: u64,

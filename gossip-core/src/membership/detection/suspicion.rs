@@ -1,6 +1,6 @@
-//! Collects the reports against a suspected member. Only [accusers](super::quorum) that are
-//! [observers](super::observers) of the suspect count as confirmations. If too few observers confirm, the next members
-//! in the ranking are asked as *spares*.
+//! Collects the reports against a suspected member. A report counts as a confirmation only if its
+//! [accuser](super::quorum) is one of the suspect's [observers](super::observers). If too few observers confirm, the
+//! next members in the ranking are asked as *spares*.
 
 use core::time::Duration;
 
@@ -17,8 +17,8 @@ use crate::time::Instant;
 
 /// Maximum number of accusers tracked per suspect.
 const MAX_ACCUSERS: usize = 16;
-/// Number of spare observers (the next members in the ranking) that are added for each round with too few
-/// confirmations, starting with the second.
+/// Number of spare observers (the next members in the ranking) to add each time that the observers are notified while
+/// there are too few confirmations. No spares are added the first time.
 const SPARES_PER_ROUND: usize = 3;
 
 /// A member that got no ack from the suspect.
@@ -41,13 +41,14 @@ pub(in crate::membership) struct Accusations {
     pub(super) ranked: Ranked,
     /// Number of pings sent since this node started suspecting the member.
     pub(in crate::membership) pings: u8,
-    /// Number of rounds in which too few observers had confirmed the suspicion. Each round after the first adds spare
-    /// observers.
+    /// Number of times that the observers were notified while there were too few confirmations. Each time after the
+    /// first, spare observers are added.
     pub(super) spares: u8,
 }
 
 impl Accusations {
-    /// Records that `by` got no ack. If the list is full, an observer replaces an accuser that is not an observer.
+    /// Records that `by` got no ack. If the list is full and `by` is an observer, it replaces an accuser that is not an
+    /// observer.
     pub(super) fn accuse<P: Peer>(&mut self, now: Instant, table: &Table<P>, by: NodeId, timeout: Duration) {
         let accuser = Accuser { by, at: now, timeout };
         let position = self.accusers.iter().position(|accuser| accuser.by == by);
@@ -88,8 +89,8 @@ impl Accusations {
         self.accusers.iter().filter(counts).map(|accuser| accuser.by).collect()
     }
 
-    /// Returns the number of confirmations required. If fewer observers are alive, all must confirm. The minimum is
-    /// two, provided that the suspect has two peers.
+    /// Returns the number of confirmations required. This is `config.confirmations`, or the number of alive observers
+    /// if that is lower. A shortage of observers never reduces it below two, provided that the suspect has two peers.
     pub(in crate::membership) fn needed<P: Peer>(&self, config: &SuspicionConfig, table: &Table<P>) -> usize {
         let least = table.live().len().saturating_sub(1).clamp(1, 2);
         config.confirmations.min(self.ranked.len().max(least))

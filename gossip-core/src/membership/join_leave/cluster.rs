@@ -17,7 +17,7 @@ use crate::wire::{Writer, read_peer, tag};
 
 /// One ping in this many carries the cluster id.
 const PINGS_PER_CLUSTER_ID: u32 = 16;
-/// Flag: the sender's application configured the receiver as a contact.
+/// The flag in a CLUSTER section which states that the sender's application configured the receiver as a contact.
 const IS_CONTACT: u8 = 1;
 
 #[derive(Debug, Default)]
@@ -121,7 +121,8 @@ impl<P: Peer> Membership<P> {
         let received = self.cluster.received.take().filter(|(sender, _)| *sender == from.sender);
         let Some((_, received)) = received else { return true };
         // If parts of a cluster restart without the saved cluster id, each creates a new one. Therefore accept a joiner
-        // from a remembered address even if its id differs, unless this node restored its own cluster id.
+        // whose address is in the restored snapshot even if its cluster id differs, unless this node restored its own
+        // cluster id.
         let remembered = !self.cluster.resumed && self.address_book.is_remembered(from.addr);
         let known = remembered || cx.table.find(from.sender.id).is_some();
         if received.id == self.cluster.id || received.is_contact || known || self.address_book.is_named(from.addr) {

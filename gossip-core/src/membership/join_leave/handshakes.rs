@@ -9,15 +9,16 @@ use crate::time::Instant;
 
 /// Maximum number of concurrent handshakes.
 pub(in crate::membership) const MAX_HANDSHAKES: usize = 64;
-/// Number of attempts per contact before exponential backoff starts, and the maximum number of doublings. The backoff
-/// matters because many members may join through one contact on a slow link.
+/// Number of attempts per contact before exponential backoff starts. The backoff matters because many members may join
+/// through one contact on a slow link.
 const ATTEMPTS_BEFORE_BACKOFF: u32 = 3;
+/// Maximum number of times that the retry interval doubles.
 const MAX_DOUBLINGS: u32 = 2;
 /// Maximum wait for a contact's second response, in units of `join_retry`. The wait is based on how long the first
 /// response took, and is capped because that response may have been slow only because the contact was down.
 const MAX_RESPONSE_WAIT: u32 = 8;
 /// Number of retries that reuse a cookie, so that one lost packet does not restart the handshake. Later retries omit
-/// it, because a contact that has restarted may be unable to decrypt requests that have a cookie.
+/// the cookie, because a contact that has restarted may be unable to decrypt requests that have a cookie.
 const COOKIE_REPEATS: u8 = 2;
 
 /// The kinds of handshake, in ascending priority.
@@ -38,8 +39,9 @@ pub(in crate::membership) struct Handshake<P> {
     began_at: Instant,
     /// When the oldest JOIN that is still waiting for a cookie was sent.
     pub(in crate::membership) asked_at: Option<Instant>,
-    /// The most recent cookie, and the number of retries that will still use it.
+    /// The most recent cookie from the contact.
     cookie: u64,
+    /// Number of retries that will still use `cookie`.
     cookie_repeats: u8,
 }
 
@@ -58,8 +60,9 @@ impl<P> Handshake<P> {
 pub(in crate::membership) struct Handshakes<P> {
     /// The handshakes, oldest first.
     open: Vec<Handshake<P>>,
-    /// The position of the next handshake to retry, and when that retry is due.
+    /// The position in `open` of the next handshake to retry.
     turn: usize,
+    /// When the next retry is due.
     turn_at: Option<Instant>,
     /// Number of JOINs sent since the backoff was last reset.
     turns: u32,
@@ -78,7 +81,8 @@ impl<P: Clone + Eq> Handshakes<P> {
         self.open.iter_mut().find(|handshake| handshake.addr == *addr)
     }
 
-    /// Starts a handshake, or returns the existing one if it has a higher priority. Returns `None` if the list is full.
+    /// Starts a handshake, or returns the existing one if it has a higher priority. If the list is full, evicts a
+    /// handshake with a lower priority, or returns `None` if there is none.
     pub(in crate::membership) fn begin(
         &mut self,
         now: Instant,

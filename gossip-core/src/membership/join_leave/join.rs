@@ -16,7 +16,8 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(in crate::membership) struct Joining<P> {
     unknown_sender: Option<UnknownSender<P>>,
-    /// The address of the last member found to have restarted without this node noticing. It was sent a join request.
+    /// The address of the last member that was sent a join request because its packets showed a newer generation than
+    /// the table has, which means that it has restarted.
     pub(in crate::membership) restarted: Option<P>,
     pub(in crate::membership) peer_status: PeerStatus,
 }
@@ -24,7 +25,7 @@ pub(in crate::membership) struct Joining<P> {
 /// This node's connectivity to its peers when it last sent a join request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum PeerStatus {
-    /// The node had no live peers for this many consecutive requests.
+    /// The node had no live peers when it sent its last `attempts` join requests.
     NoPeers {
         attempts: u8,
     },
@@ -51,9 +52,9 @@ impl<P: Peer> Joining<P> {
         self.unknown_sender.as_ref().map(|sender| sender.at)
     }
 
-    /// Records an unknown node that has probed this one. Usually the gossip about it is still in flight. If not, either
-    /// this node has lost its state or two clusters need to merge. In both cases it is enough to track one sender at a
-    /// time.
+    /// Records an unknown node that has probed this one. Usually the gossip about that node is still in flight. If not,
+    /// either this node has lost its state or two clusters need to merge. A single join resolves either case, so only
+    /// one sender is tracked at a time.
     pub(in crate::membership) fn notice(
         &mut self,
         now: Instant,
@@ -144,7 +145,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Sends a join request to the recorded unknown sender if it is still unknown. The request is not retried, so a
-    /// spoofed address receives at most one at a time.
+    /// spoofed address receives at most one request at a time.
     fn join_unknown_sender(&mut self, cx: &mut Cx<'_, P>) {
         let due = self.joining.unknown_sender.take_if(|sender| sender.at <= cx.now);
         let Some(UnknownSender { sender, addr, .. }) = due else { return };

@@ -23,14 +23,15 @@ const GOODBYE_FANOUT: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Phase {
     Running,
-    /// This node is about to leave, but acts as a normal member until others have its writes and messages, or until the
-    /// deadline `until`. At `next` it pings a member, so that the member can discover what it is missing.
+    /// This node is about to leave, but acts as a normal member until others have received its writes and messages, or
+    /// until the deadline `until`. At the time `next`, it pings a random member, so that the member can discover which
+    /// data it is missing.
     HandingOver {
         until: Instant,
         next: Instant,
     },
-    /// The leave announcement is being gossiped, and `until` is the deadline. This node keeps responding to pings at
-    /// least until the time in `asked`.
+    /// The leave announcement is being gossiped. This node stops at the deadline `until` at the latest. It does not
+    /// stop early before the time `asked`, so that it can still respond to pings.
     Leaving {
         until: Instant,
         asked: Instant,
@@ -110,9 +111,9 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Announces that a failed member has left. The record keeps the incarnation in which the member failed, so that
-    /// the member can return with a higher one. Calling this again repeats the announcement for members that missed it,
-    /// because anti-entropy covers only live members.
+    /// Announces that a failed member has left. The announcement keeps the incarnation in which the member failed, so
+    /// that the member can return with a higher one. Calling this again repeats the announcement for members that
+    /// missed it, because anti-entropy covers only live members.
     pub(crate) fn force_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
         if !self.accepts_commands() {
             return Err(CommandError::Leaving);

@@ -1,8 +1,8 @@
 //! Resolves id conflicts, in which two live nodes (*namesakes*) use the same id.
 //!
-//! The node with the higher generation keeps the id, and the lower address breaks a tie. The loser stops without
-//! announcing a departure, but only after it has heard from the winner directly. A record alone is not enough, because
-//! it may be forged or describe a dead generation at a previous address.
+//! The node with the higher generation keeps the id. If the generations are equal, the node with the lower address
+//! keeps it. The loser stops without announcing a departure, but only after it has heard from the winner directly. A
+//! record alone is not enough, because it may be forged or describe a dead generation at a previous address.
 //!
 //! - The loser receives a record with its id and another address. It pings that address, and stops if it gets an ack.
 //! - The winner is pinged by the loser and pings back. If it gets an ack, it supersedes all other records for its id.
@@ -39,14 +39,16 @@ struct ConflictProbe<P> {
     tries: u8,
     /// Whether the probe was triggered by a join request, in which a second node claimed the id from another address.
     stated: bool,
-    /// The highest incarnation of this node's id that was received from elsewhere and has not been refuted yet.
+    /// The highest incarnation in the conflicting records for this node's id that this node has not refuted yet.
     heard: Option<u64>,
 }
 
-/// The pending conflict probes: one for this node's id, and one for another member's.
+/// The state of id conflict detection.
 #[derive(Debug)]
 pub(in crate::membership) struct Namesakes<P> {
+    /// The pending probe for a conflict with this node's id.
     own: Option<ConflictProbe<P>>,
+    /// The pending probe for a conflict with another member's id.
     other: Option<ConflictProbe<P>>,
     /// When this node last probed for a conflict with its own id.
     asked: Option<Instant>,
@@ -54,7 +56,7 @@ pub(in crate::membership) struct Namesakes<P> {
     repeat_at: Instant,
     /// The node described by the most recent record that had this node's id but another address.
     rival: Option<Claimant<P>>,
-    /// The reported ids, and when each was reported.
+    /// The ids whose conflicts were recently reported to the application, each with the time of its report.
     reported: VecDeque<(NodeId, Instant)>,
 }
 
@@ -116,8 +118,8 @@ impl<P: Peer> Membership<P> {
             }
             return same;
         }
-        // Refute the first such record immediately. If the two nodes keep overriding each other, wait for a probe each
-        // time.
+        // Refute the first conflicting record immediately. If more follow, the two nodes may be overriding each other's
+        // records, so wait for the result of a probe before each further refutation.
         let first = self.namesakes.asked.is_none_or(|at| cx.now.since(at).as_secs() >= REPORT_INTERVAL_S);
         let waits = same && !(first && record.incarnation > mine.incarnation);
         self.namesakes.asked = Some(cx.now);
@@ -128,8 +130,9 @@ impl<P: Peer> Membership<P> {
         waits
     }
 
-    /// Handles a ping whose sender uses this node's id, or an id that the table has at another address. Returns true if
-    /// this node responded with a ping of its own, in which case no ack is sent because the address is unverified.
+    /// Handles a ping whose sender uses either this node's id or the id of a member that the table lists at another
+    /// address. Returns true if this node responded with a ping of its own, in which case no ack is sent because the
+    /// address is unverified.
     #[cfg_attr(feature = "fast", inline)]
     pub(in crate::membership) fn pinged_by_namesake(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let Some(index) = from.row.filter(|_| self.is_running()) else { return false };
@@ -216,7 +219,8 @@ impl<P: Peer> Membership<P> {
         heard
     }
 
-    /// Handles an ack if it belongs to a probe for a duplicate id. Returns whether it did.
+    /// Resolves an id conflict if this ack responds to a conflict probe. Returns whether the ack belonged to such a
+    /// probe.
     pub(in crate::membership) fn on_conflict_probe_ack(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -253,7 +257,8 @@ impl<P: Peer> Membership<P> {
             let mine = cx.table.row(ME).incarnation;
             self.refute(cx, pending.heard.map_or(mine, |heard| heard.max(mine)));
         }
-        // A node that stops always reports the reason, even if it has just reported the same conflict.
+        // If this node has lost and is stopping, it always tells the application why, even if it has just reported the
+        // same conflict.
         if self.namesakes.should_report(cx.now, pending.id) && known || !wins {
             let (winner, loser) = if wins { (held, theirs) } else { (theirs, held) };
             cx.events.push(Event::Namesake { id: pending.id, winner, loser });

@@ -13,13 +13,14 @@ use crate::wire::membership::{Coordinate, Ping};
 
 /// Nanoseconds per unit on an axis of [`Coordinate::position`].
 const AXIS: i64 = 16_000;
-/// Nanoseconds per unit of the square of [`Coordinate::height`].
+/// The scale of [`Coordinate::height`]. The height in nanoseconds is the square of that field multiplied by this value.
 const HEIGHT: u64 = 8_000;
 /// The fixed-point representation of 1.0 for errors and weights.
 const ONE: i64 = 1 << 16;
 /// The wire representation of an error of 1.0.
 const ERROR: i64 = 255;
-/// The highest wire error at which a coordinate is considered reliable. It corresponds to 25 % of the round-trip time.
+/// The highest error, in its wire representation, at which a coordinate is considered reliable. It corresponds to 25 %
+/// of the round-trip time.
 const MAX_RELIABLE_ERROR: u8 = 64;
 /// Limits how far one sample moves the coordinate: at most the deviation (measured minus predicted round-trip time)
 /// divided by this value. It is the inverse of Vivaldi's `c_c` (§2.5). The step is larger than in the paper, because
@@ -27,10 +28,11 @@ const MAX_RELIABLE_ERROR: u8 = 64;
 const STEP_DIVISOR: i64 = 2;
 /// Limits how far one sample moves the error estimate. It is the inverse of the constant `c_e` in Vivaldi.
 const ERROR_DIVISOR: i64 = 4;
-/// A sample's deviation is clamped to this many nanoseconds, so it moves the coordinate by at most half as much.
+/// A sample's deviation is clamped to this many nanoseconds, so one sample moves the coordinate by at most half of this
+/// value.
 const MAX_DEVIATION: i64 = 50_000_000;
-/// One in this many acks to heartbeat pings carries the coordinate. Acks to random pings always carry it, so overall
-/// one ack in four does.
+/// One in this many acks to heartbeat pings carries the coordinate. Acks to the pings that go to random members always
+/// carry it, so overall one ack in four does.
 const SEND_EVERY: u32 = 16;
 /// A node with fewer samples than this includes its coordinate in every ack.
 const WARM_UP_SAMPLES: u8 = 64;
@@ -90,7 +92,8 @@ pub(in crate::membership) struct Coordinates {
     error: i64,
     /// Number of samples so far, saturating at 255.
     samples: u8,
-    /// The member whose round-trip time was measured last. The next coordinate received from it completes a sample.
+    /// The member whose round-trip time was measured last. When its coordinate arrives, the coordinate and that
+    /// round-trip time form one sample.
     measured: Option<MemberIndex>,
     /// The coordinate at wire precision.
     packed: PackedCoordinate,
@@ -102,8 +105,8 @@ impl Coordinates {
         Self { at, height, error, samples: 0, measured: None, packed: pack(at, height, error) }
     }
 
-    /// Whether the ack to this ping should carry the coordinate. The ack to a random ping always does, because the
-    /// sender may not ping again soon.
+    /// Whether the ack to this ping should carry the coordinate. If the ping is not a heartbeat, the ack always does,
+    /// because the sender may not ping this node again soon.
     pub(in crate::membership) fn is_due_in_ack(&self, ping: Ping) -> bool {
         ping.promise == 0 || ping.probe.number % SEND_EVERY == 0 || self.samples < WARM_UP_SAMPLES
     }

@@ -11,8 +11,8 @@ use crate::protocol::Cx;
 use crate::time::Instant;
 
 impl<P: Peer> Membership<P> {
-    /// Records whether a member accepts frames. The packet's flag is trusted only if it comes from the member's own
-    /// address.
+    /// Records whether a member accepts frames, as stated by a flag in one of its packets. The flag is trusted only if
+    /// the packet comes from the member's own address.
     pub(crate) fn record_stream_support(&self, cx: &mut Cx<'_, P>, index: MemberIndex, from: &P, takes: bool) {
         let known = cx.table.row(index).frames;
         let has_changed = if takes { matches!(known, Frames::Unheard | Frames::No) } else { known != Frames::No };
@@ -46,7 +46,8 @@ impl<P: Peer> Table<P> {
         &mut self.state_mut(index).health_mut().stream
     }
 
-    /// Returns the lane (datagram or stream) to use for a packet to this member that was built for `lane`.
+    /// Returns the lane on which to send a packet that was built for `lane`. A stream packet falls back to datagrams
+    /// while the stream to this member appears to be broken.
     pub(crate) fn preferred_lane(&self, index: MemberIndex, now: Instant, lane: Lane) -> Lane {
         let is_doubted = || self.stream(index).is_some_and(|stream| stream.is_doubted(now));
         if lane == Lane::Stream && is_doubted() { Lane::Datagram } else { lane }

@@ -32,8 +32,8 @@ impl<P: Peer> Table<P> {
         matches!(answer, Answer::Recovered(_))
     }
 
-    /// Discards the estimates that a receive lag has inflated, now that responses arrive within `rtt`. This scans all
-    /// members, but runs only once per lag.
+    /// Discards the estimates that were inflated while this node was slow to read its packets, now that responses
+    /// arrive within `rtt`. This scans all members, but runs only once after each such period.
     fn forget_lag(&mut self, rtt: Duration) {
         self.paths.typical.reset(rtt);
         for index in (0..self.peak() as u32).map(MemberIndex) {
@@ -92,8 +92,8 @@ impl<P: Peer> Table<P> {
     /// Like [`Self::response_timeout`], but for a member that has been reported down.
     ///
     /// If the path has no estimate of its own, this uses the round-trip time of the faster half of the members, so the
-    /// timeout may be too short for a slow member. A false positive is corrected quickly, whereas a long timeout would
-    /// delay the detection of every real failure.
+    /// timeout may be too short for a slow member. Wrongly marking such a member as down is corrected quickly, whereas
+    /// a long timeout would delay the detection of every real failure.
     pub(super) fn timeout_for_reported(&self, index: MemberIndex) -> Duration {
         self.path_like(index, self.paths.typical.prompt_round_trip()).timeout()
     }

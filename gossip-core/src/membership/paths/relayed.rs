@@ -31,7 +31,8 @@ impl<P: Peer> Table<P> {
         self.find_short(short, &self.row(ME).addr).filter(|index| self.row(*index).status.is_live())
     }
 
-    /// Returns the version and hints of the locally stored profile. The version is 0 if there is none.
+    /// Returns the version and hints of this node's copy of a member's profile. The version is 0 if no profile has
+    /// arrived.
     pub(crate) fn hints(&self, index: MemberIndex) -> (u64, &[u8]) {
         self.state(index).profile().map_or((0, &[]), |profile| (profile.version, &profile.hints))
     }
@@ -93,8 +94,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// If this node learns over a stream connection that it was declared down, refutes that by joining over the same
-    /// connection, because its outgoing gossip may be blocked.
+    /// If this node learns over a stream connection that it was declared down, it refutes the failure by sending a join
+    /// request over the same connection, because its outgoing gossip may be blocked.
     pub(in crate::membership) fn refute_by_stream(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -109,15 +110,16 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Rejoins if this node receives no packets, because its datagrams may be blocked. Members that do not know this
-    /// node, or consider it down, respond over the stream lane only to a join.
+    /// Rejoins if this node receives no packets, because its datagrams may be blocked. A join request is the only
+    /// packet that gets a response over the stream lane from members that do not know this node or consider it down.
     pub(in crate::membership) fn rejoin_if_isolated(&mut self, cx: &mut Cx<'_, P>) {
         if cx.config.transport.stream.is_none() || !self.is_isolated(cx) {
             return;
         }
         let table = &*cx.table;
         let open = table.sample(cx.rng, 1, |index| Advert::split(table.hints(index).1).1.is_none()).first().copied();
-        // Sometimes pick a member that this node considers down, because those may be the only ones still running.
+        // Sometimes pick a member that this node considers down, because such members may be the only ones still
+        // running.
         let down = table.random_down(cx.rng).filter(|_| open.is_none() || cx.rng.below(4) == 0);
         if let Some(index) = down.or(open) {
             self.retry_join(cx, &table.row(index).addr.clone());

@@ -16,7 +16,8 @@ pub(crate) const LOG_BUCKETS: u8 = 8;
 /// A bucket's checksum and the head of its list of rows.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::membership) struct Bucket {
-    /// The low 32 bits of the sum of the live members' hashes. A digest includes three of these bytes.
+    /// The low 32 bits of the sum of the live members' hashes. An anti-entropy digest includes only the low three
+    /// bytes.
     sum: u32,
     head: u32,
 }
@@ -36,7 +37,7 @@ impl<P: Peer> Table<P> {
     }
 
     /// Returns the live members with a position in `first..=last`, in ascending order, and the last position covered.
-    /// The search stops at the end of the bucket in which it reaches `most` members.
+    /// Once the search has found `most` members, it stops at the end of the current bucket.
     pub(in crate::membership) fn range(
         &self,
         first: u32,

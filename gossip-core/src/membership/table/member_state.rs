@@ -62,8 +62,8 @@ const _: () = assert!(size_of::<MemberState>() <= 48);
 pub(in crate::membership) struct Health {
     pub(in crate::membership) refutations: Refutations,
     pub(in crate::membership) ack_delay: AckDelay,
-    /// Rate limit for verifying two kinds of reports: this member's declarations that others are down, and reports that
-    /// this member has left.
+    /// A shared rate limit for verifying two kinds of reports: this member's declarations that others are down, and
+    /// reports that this member has left.
     pub(in crate::membership) claims: ReportLimiter,
     /// Rate limit for acting on this member's suspicion reports.
     pub(in crate::membership) suspicions: ReportLimiter,

@@ -326,8 +326,8 @@ impl<P: Peer> Table<P> {
         self.find_only_short(short).filter(|index| self.row(*index).status.is_live())
     }
 
-    /// Records that a member knows this node's generation, because it responded to another protocol's request that
-    /// carried the full identity.
+    /// Records that a member knows this node's generation. Other protocols call this when the member responds to a
+    /// request that carried this node's full identity.
     #[cfg(feature = "broadcast")]
     pub(crate) fn record_knows_me(&mut self, index: MemberIndex) {
         self.row_mut(index).knows_me = true;

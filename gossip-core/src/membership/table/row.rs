@@ -77,7 +77,7 @@ pub(crate) struct Row<P> {
     pub(crate) member: Identity,
     pub(crate) incarnation: u64,
     pub(crate) addr: P,
-    /// The 4-byte hash that identifies the member in packet headers: [`crate::wire::ClusterKey::short`].
+    /// The 4-byte hash that identifies the member in packet headers, computed by [`crate::wire::ClusterKey::short`].
     pub(in crate::membership) short: u32,
     pub(in crate::membership) position: u32,
     pub(super) next_in_bucket: u32,

@@ -15,7 +15,8 @@ pub(super) const WEIGHT: u16 = 100;
 const MAX_WEIGHT_RATIO: u16 = 16;
 /// One in this many targets is in another zone, so that updates cross zones.
 const DRAWS_PER_OTHER_ZONE: usize = 4;
-/// Maximum number of attempts to sample one target, after which a less suitable member is used.
+/// Maximum number of random draws for one target. After that, a member is used even if its zone or weight would have
+/// caused it to be rejected.
 const DRAWS: usize = 64;
 
 #[cfg(feature = "broadcast")]

@@ -21,8 +21,8 @@ use crate::protocol::Cx;
 use crate::time::Instant;
 use crate::wire::membership::{Claim, Record};
 
-/// At or above this incarnation, a refutation increments the generation instead. Otherwise a forged record with the
-/// maximum incarnation could not be refuted.
+/// To refute a record whose incarnation is at least this value, this node increments its generation instead of its
+/// incarnation. Otherwise a forged record with the maximum incarnation could not be refuted.
 const MAX_INCARNATION: u64 = 1 << 40;
 /// How long a member that was marked down still counts towards the cluster size for partition detection.
 pub(in crate::membership) const RECENT_FAILURE_WINDOW: Duration = Duration::from_secs(60);
@@ -34,7 +34,8 @@ pub(in crate::membership) enum Applied {
     Older,
     /// The table already has this record.
     Same,
-    /// The record was applied, is being verified, or describes this node.
+    /// The record needs no further action from the caller. It was applied, is being verified, describes this node, or
+    /// was dropped, for example because its signature is invalid.
     Known,
     /// The member is unknown, and the table is full.
     NoRoom,
@@ -111,8 +112,8 @@ impl<P: Peer> Membership<P> {
         let revived = !before.is_live() && status.is_live();
         let moved = row.addr != record.addr || cx.table.state(index).profile_version() != record.profile;
         if same_life && before.is_live() && status.is_live() && !moved {
-            // A higher incarnation with no other change means that the member refuted a report of its failure that
-            // others had accepted.
+            // A higher incarnation with no other change means that the member has refuted a report of its failure.
+            // Other members had accepted that report, although this node had not.
             cx.table.state_mut(index).health_mut().refutations.record(cx.now);
         }
         // A newer record supersedes a failure or leave report that is still being verified.
@@ -176,8 +177,8 @@ impl<P: Peer> Membership<P> {
 
     /// Starts verifying a claim that a live member failed or left, subject to a rate limit.
     ///
-    /// A failure report counts against the rate limit of the member that issued it. A leave report counts against that
-    /// of the member that supposedly left.
+    /// A failure report counts against the rate limit of the member that issued it. A leave report counts against the
+    /// rate limit of the member that supposedly left.
     pub(super) fn check_claim(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -188,7 +189,7 @@ impl<P: Peer> Membership<P> {
         if !cx.config.has_safeguard(Safeguard::Asking) {
             return self.apply_claim(cx, index, claimed);
         }
-        // If this node already suspects the member, it has sent enough pings and accepts the claim immediately.
+        // If this node already suspects the member, its own pings have already failed, so accept the claim immediately.
         if cx.table.row(index).status == Status::Suspect {
             return self.accept_claim(cx, index, claimed);
         }
@@ -331,9 +332,9 @@ impl<P: Peer> Membership<P> {
             return Applied::Older;
         }
         if record.member.generation > cx.me.generation {
-            // The record has a later generation than this node. If it says alive, no action is needed here. If it says
-            // down or left, this node must supersede it, or others would consider this node dead under a generation
-            // that it never had.
+            // The record has a later generation than this node's own. If it lists the node as alive, no action is
+            // needed here. If it lists the node as down or left, this node must supersede it with an even later
+            // generation, or other members would keep considering it dead.
             if record.claim != Claim::Alive && self.is_running() {
                 cx.stats.refutations += 1;
                 self.take_generation_after(cx, record.member.generation);

@@ -14,8 +14,9 @@ use crate::protocol::{Cx, Source, Target};
 use crate::wire::membership::{Claim, Record};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
-/// Number of times that an ordinary update is sent in full. After that it is only announced with short notices, and
-/// members that are missing it request it. Failures, departures and recoveries are sent in full more often.
+/// Number of times that an ordinary update is sent in full. After that, the update is only announced with short
+/// notices, and members that are missing the record request it. Failures, departures and recoveries are sent in full
+/// more often.
 const EAGER_TRANSMISSIONS: u8 = 1;
 /// If more updates than this are queued, as after a partition, a member's recovery is gossiped like an ordinary update,
 /// without extra full transmissions.
@@ -70,7 +71,8 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Handles a gossiped record. If the same alive record is queued locally, receiving it counts as one of this node's
-    /// transmissions (feedback in Demers et al., PODC 1987 §1.4). This does not apply to failures and departures.
+    /// transmissions (the "feedback" variant of rumour mongering in Demers et al., PODC 1987 §1.4). This does not apply
+    /// to failures and departures.
     pub(in crate::membership) fn handle_update(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -1,8 +1,9 @@
 //! Lazy push for membership updates, as in Plumtree (Leitao, Pereira, Rodrigues, SRDS 2007 §3).
 //!
-//! Except for failures and departures, an update is sent in full once and then announced with five-byte *notices*.
-//! Members that are missing the record request it. This saves bandwidth when many members join, because most updates
-//! then reach members that already have them, and a full record is six times as long as a notice.
+//! An ordinary update is sent in full once and then announced with five-byte *notices*, and members that are missing
+//! the record request it. Failures and departures are always sent in full. Notices save bandwidth when many members
+//! join, because most updates then reach members that already have them, and a full record is six times as long as a
+//! notice.
 
 use core::time::Duration;
 
@@ -26,7 +27,8 @@ const NOTICES: u8 = 7;
 /// Number of notices (short announcements) for a member that has refuted its failure. All members heard that it was
 /// down, so the correction must reach all of them quickly.
 const RECOVERY_NOTICES: u8 = 10;
-/// Maximum number of outstanding record requests, and of records sent in response to one request.
+/// Maximum number of outstanding record requests. The same limit applies to the number of records sent in response to
+/// one request.
 const MAX_REQUESTED: usize = 256;
 
 /// The updates to announce with notices, and this node's outstanding record requests.

@@ -20,10 +20,12 @@ use crate::random::Rng;
 use crate::relay::{Advert, Signal};
 use crate::wire::{self, Item as _, List, Writer, tag};
 
-/// Maximum number of profiles requested in one packet. Versions up to 0.1.4 return only the first four.
+/// Maximum number of profiles requested in one packet. Members that run release 0.1.4 or earlier return only the first
+/// four.
 const MAX_REQUESTED: usize = 20;
 /// A gossip round sends one request per this many missing profiles, up to [`MAX_REQUESTS`].
 const MISSING_PER_REQUEST: usize = 64;
+/// Maximum number of profile requests per gossip round.
 const MAX_REQUESTS: usize = 16;
 /// After this many gossip rounds without a new profile, the missing profiles are requested from the contact through
 /// which this node joined.
@@ -44,11 +46,12 @@ pub(in crate::membership) struct Profiles {
     wanted: BTreeSet<MemberIndex>,
     /// Last member of the previous request. The next request continues after it.
     cursor: Option<MemberIndex>,
-    /// The contact through which this node last joined. A transport that needs hints to dial may be unable to reach any
-    /// other member yet.
+    /// The contact through which this node last joined. It is the fallback source of profiles, because a transport that
+    /// needs a member's hints to connect may be unable to reach any other member until their profiles arrive.
     pub(in crate::membership) contact: Option<MemberIndex>,
-    /// Number of gossip rounds until profiles are requested from `contact`, and whether its response is pending.
+    /// Number of gossip rounds until profiles are requested from `contact`.
     rounds_until_contact: Option<u8>,
+    /// Whether a request to `contact` is waiting for a response.
     awaits_contact: bool,
     /// Number of rounds since a profile last arrived or was found to be stale.
     rounds_without_progress: u8,
@@ -99,7 +102,8 @@ impl Profiles {
         self.wanted.remove(&index);
     }
 
-    /// Returns the number of requests to send in one gossip round. They go to different members.
+    /// Returns the number of requests to send in one gossip round. The peer to ask is chosen separately for each
+    /// request.
     pub(in crate::membership) fn requests(&self) -> usize {
         self.wanted.len().div_ceil(MISSING_PER_REQUEST).min(MAX_REQUESTS)
     }

@@ -1,5 +1,5 @@
-//! The queue of membership updates to gossip, ordered by fewest transmissions. Every operation takes constant time, and
-//! memory is bounded by the size of the member table.
+//! The queue of membership updates to gossip, in which the least transmitted updates come first. Every operation takes
+//! constant time, and memory is bounded by the size of the member table.
 
 use alloc::vec::Vec;
 

@@ -17,8 +17,9 @@ use crate::time::Instant;
 use crate::wire::membership::{Section, TableDigest, TablePage};
 use crate::wire::{NoSpace, Writer, tag};
 
-/// Maximum number of ranges of differing buckets sent in response to a digest, and of packets per range.
+/// Maximum number of *runs* (ranges of adjacent buckets whose checksums differ) sent in response to one digest.
 const MAX_RUNS: usize = 4;
+/// Maximum number of packets sent for one run of buckets.
 const PAGES_PER_RUN: u8 = 2;
 /// The sender of a digest is assumed to be a new joiner if this node has more than this many members per bucket of the
 /// digest.
@@ -30,17 +31,19 @@ const JOINER_MEMBERS_PER_BUCKET: usize = 64;
 const CATCH_UP_TRIES: u8 = 24;
 /// Transfers of more than this many records (about two datagrams) may use the stream lane.
 const LARGE: usize = 64;
-/// Maximum number of table transfers served per period. While a cluster is forming, all joiners ask the same few
+/// Maximum number of table transfers served per `PERIOD`. While a cluster is forming, all joiners ask the same few
 /// members, and those members must keep enough uplink capacity for acks.
 const MAX_SERVED: u32 = 5;
+/// The window of the rate limit on table transfers.
 const PERIOD: Duration = Duration::from_millis(250);
 /// Limits the response to a page (one packet) of a peer's member table. Records that the peer is missing are added only
 /// until the response has this many records.
 const MAX_CORRECTIONS: usize = 128;
 
-/// Number of comparisons without a table change before exponential backoff starts, and the maximum number of doublings.
-/// Tables can differ permanently, for example if one of them is full.
+/// Number of comparisons without a table change before exponential backoff starts. The backoff is needed because tables
+/// can differ permanently, for example if one of them is full.
 const COMPARISONS_BEFORE_BACKOFF: u8 = 8;
+/// Maximum number of times that the interval between comparisons doubles.
 const MAX_DOUBLINGS: u8 = 7;
 
 /// A range of the table that is queued for sending.
@@ -59,13 +62,15 @@ pub(in crate::membership) struct Repair<P> {
     with: Option<P>,
     at: Option<Instant>,
     last: Instant,
-    /// The number of live members that the contact reported, and the remaining number of catch-up requests.
+    /// The number of live members that the contact reported when this node joined.
     expected: usize,
+    /// Number of requests that this node may still send to fetch the member table after joining.
     tries: u8,
     newest_sent_at: Instant,
     pages: u16,
-    /// Number of comparisons since the table last changed, and the fingerprint after that change.
+    /// Number of comparisons since the table last changed.
     without_progress: u8,
+    /// The table's fingerprint at the last mismatch with a peer, used to detect whether the table has changed since.
     fingerprint: u32,
     /// The start of the current rate limit period, and the number of transfers requested in it.
     served: (Instant, u32),
@@ -122,8 +127,8 @@ impl<P: Peer> Repair<P> {
         self.without_progress = 0;
     }
 
-    /// Starts fetching missing members from random peers at short intervals, after joining through a contact with
-    /// `expected` members. This saves the contact from sending its whole table to every joiner.
+    /// Starts fetching missing members from random peers at short intervals, after joining through a contact that
+    /// reported `expected` live members. This saves the contact from sending its whole table to every joiner.
     pub(in crate::membership) fn catch_up(&mut self, now: Instant, config: &MembershipConfig, expected: usize) {
         (self.expected, self.tries) = (expected, CATCH_UP_TRIES);
         self.at = Some(now + config.effective_sync_interval() / 4);
@@ -162,7 +167,7 @@ impl<P: Peer> Repair<P> {
     }
 
     /// Returns a number for the next received *page* (one packet of a peer's member table). The members that the page
-    /// lists are tagged with this number, so that the response can contain the others.
+    /// lists are tagged with this number, so that the response can contain the members that the page omits.
     ///
     /// Numbers wrap around, so a member may still have the same tag from an old page. Its record is then omitted from
     /// the response to this page, but included in the next response.

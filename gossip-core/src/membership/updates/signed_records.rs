@@ -1,6 +1,6 @@
 //! Validates signed member records. Only a member itself can sign its address and its graceful departure. Other members
-//! sign their own claims that it is down or has been removed, and each receiver pings the member before accepting such
-//! a claim.
+//! sign their own claims that the member is down or has been removed, and each receiver pings the member before
+//! accepting such a claim.
 //!
 //! Records are compared with the table first, so that a record's signatures are verified only if the record would
 //! change the table.
@@ -120,16 +120,18 @@ impl<P: Peer> Membership<P> {
         Ok(if was_removed && proof != Proof::MaybeReplayed || unproved { Proof::Shared } else { proof })
     }
 
-    /// Handles a section of a packet that any member could have forged. Requests are answered, responses are accepted
-    /// if they prove that the request was received, and records and profiles are accepted if their signatures are
-    /// valid.
+    /// Handles a section of a packet that any member could have forged:
+    ///
+    /// - Requests are answered.
+    /// - Responses are accepted if they prove that the sender received the request.
+    /// - Records and profiles are accepted if their signatures are valid.
     pub(crate) fn handle_unauthenticated(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(_) => {
                 self.request_signature(cx, from);
                 self.handle_possible_replay(cx, from, section);
-                // After a partition, pings use the shared cluster key. The sender must be notified that it was declared
-                // down, or it would stay down.
+                // After a partition, a member's pings use the shared cluster key and therefore arrive here. If the
+                // sender was declared down, it must still be notified, or it would stay down.
                 if self.is_running() && from.row.is_some_and(|row| cx.table.row(row).addr == *from.addr) {
                     self.notify_if_down(cx, from);
                 }
@@ -222,8 +224,8 @@ impl<P: Peer> Membership<P> {
         if let Some(signer) = &mut self.signing.0 {
             signer.heard = signer.heard.max(record.member.generation);
         }
-        // Skip the signature check if this node is alone after a restart. It may not know the member that declared it
-        // down, and cannot learn of that member until it has refuted the verdict.
+        // Do not verify the verdict's signature if this node is alone after a restart. This node may not know the
+        // member that declared it down, and cannot learn of that member until it has refuted the verdict.
         let is_alone = heard && cx.table.live().len() == 1 && matches!(record.claim, Claim::Down { .. });
         if is_self_signed || is_alone || self.is_signed_by_member(cx, record, signatures) {
             self.apply_to_me(cx, record);
@@ -250,7 +252,8 @@ impl<P: Peer> Membership<P> {
         self.check_claim(cx, index, author, PendingClaim { claim, member, incarnation });
     }
 
-    /// Whether the record's subject has signed its address, profile version and incarnation.
+    /// Whether the member that the record describes (its *subject*) has signed the record's address, profile version
+    /// and incarnation.
     fn is_signed_by_subject(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> bool {
         let Some(signer) = &mut self.signing.0 else { return false };
         let own = signatures.subject.filter(|own| id_of(&own.by) == record.member.id);

@@ -20,13 +20,14 @@ use crate::wire::membership::{Claim, Profile, Record};
 use crate::wire::{ClusterKey, NoSpace, Signature, Signatures, Writer};
 
 /// Maximum number of signature verifications per second, applied separately to authenticated and unauthenticated
-/// senders. Each budget is about 5 % of a server core.
+/// senders. Each of the two budgets corresponds to about 5 % of a server CPU core.
 const MAX_VERIFICATIONS: u32 = 1000;
-/// Number of invalid signatures after which a member is temporarily banned. Honest members forward only what they have
-/// verified.
+/// Number of invalid signatures after which a member is temporarily banned. Honest members are not affected, because
+/// they forward only signatures that they have verified.
 const STRIKES: u8 = 3;
-/// Invalid signatures count towards the same ban if they arrive less than this far apart. This is also the duration of
-/// the first ban, which doubles with each further ban, up to a factor of 64.
+/// The duration of a member's first ban. It doubles with each further ban, up to a factor of 64.
+///
+/// Invalid signatures count towards the same ban only if they arrive less than this far apart.
 const BAN_DURATION: Duration = Duration::from_secs(60);
 /// Maximum number of offenders tracked. At the limit, the oldest is evicted.
 const MAX_OFFENDERS: usize = 64;
@@ -90,11 +91,13 @@ impl VerificationBudget {
 #[derive(Clone, Copy, Debug)]
 struct Offender {
     id: NodeId,
-    /// Number of invalid signatures, and the time of the most recent one.
+    /// Number of invalid signatures that count towards the next ban.
     strikes: u8,
+    /// When the most recent invalid signature arrived.
     at: Instant,
-    /// Number of bans so far, and when the latest one ends.
+    /// Number of bans so far, saturating at 6.
     bans: u32,
+    /// When the latest ban ends.
     until: Instant,
 }
 
@@ -242,8 +245,8 @@ impl Signer {
     }
 
     /// Stores a member's certificate. When the number of stored certificates reaches twice `max_members`, the
-    /// certificates of members that are no longer in the table are evicted. Those members present them again if they
-    /// return.
+    /// certificates of members that are no longer in the table are evicted. Those members present their certificates
+    /// again if they return.
     fn admit(&mut self, table: &Table<impl Peer>, max_members: usize, id: NodeId, pass: Signature) {
         if self.admitted.len() / 2 >= max_members {
             self.admitted.retain(|id, _| table.find(*id).is_some());

@@ -1,5 +1,5 @@
 //! The state that determines whether a verdict (a declaration that a member is down) is tentative, and whether it is
-//! fresh.
+//! still recent enough to be gossiped.
 
 use super::write_off::IdSet;
 use crate::time::Instant;

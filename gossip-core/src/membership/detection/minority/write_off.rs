@@ -1,8 +1,9 @@
 //! Excludes long-dead members from the cluster size that determines whether this node is in a minority.
 //!
-//! A member is *written off* once a majority has seen it down for a while, and counts again if it recovers. Without
-//! write-offs, the members terminated by an autoscaler would eventually outnumber the live ones. A minority writes off
-//! only the members that joined during the partition, because those were never part of the other side.
+//! This node *writes off* a member that has been down for `WRITE_OFF_TIME`, provided that this node has been able to
+//! reach a majority for at least `WRITE_OFF_TIME` too. The member counts again if it recovers. Without write-offs, the
+//! members terminated by an autoscaler would eventually outnumber the live ones. A minority writes off only the members
+//! that joined during the partition, because those were never part of the other side.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -14,7 +15,7 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 
 /// How long a member must be down before it is *written off*, meaning that it no longer counts towards the size of a
-/// majority. For that purpose, this replaces `membership.forget_after`.
+/// majority. The member still stays in the table for `membership.forget_after`.
 const WRITE_OFF_TIME: Duration = Duration::from_secs(120);
 
 impl<P: Peer> Membership<P> {

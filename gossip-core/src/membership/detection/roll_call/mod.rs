@@ -1,6 +1,6 @@
-//! Speeds up failure detection after a mass failure with a *roll call*, which is one paced pass of probes over the
-//! whole member table. Without it, finding the survivors would take minutes, because the failed members' observers may
-//! be down too.
+//! Speeds up failure detection after a mass failure with a *roll call*, in which this node probes every live member
+//! once, at a limited rate. Without a roll call, finding the survivors would take minutes, because the failed members'
+//! observers may be down too.
 
 pub(in crate::membership) mod state;
 
@@ -16,18 +16,20 @@ use crate::protocol::Cx;
 
 /// A roll call (a probe of all members) starts when this many members have been unresponsive for a long time.
 const MIN_SILENT: usize = 3;
-/// A roll call (a probe of all members) also starts when at least 1/N of the members have been declared down, where N
-/// is this value.
+/// A roll call (a probe of all members) also starts when at least 1/N of the members, and no fewer than `MIN_SILENT`,
+/// have recently been declared down. N is this value.
 const MIN_FAILED_DIVISOR: usize = 4;
-/// The pace of a roll call: the number of steps per probe interval, and the number of members probed in each step.
+/// Number of steps that a roll call takes per probe interval.
 const STEPS_PER_INTERVAL: u32 = 8;
+/// Number of members probed in each step of a roll call.
 const PROBES_PER_STEP: u32 = 4;
-/// A roll call (a probe of all members) ends early after this many acks, because the members that responded cover the
-/// rest with their own roll calls.
+/// A roll call (a probe of all members) ends early after this many acks, because the members that responded will probe
+/// the remaining members in their own roll calls.
 const ENOUGH_ANSWERS: u8 = 16;
-/// The number of suspicion timeouts for which a member must be unresponsive to count towards a roll call. This
-/// threshold applies for `INTERVALS_AFTER_RECOVERY` probe intervals after any unresponsive member recovers.
+/// Shortly after any unresponsive member has recovered, a member counts towards starting a roll call only once it has
+/// been unresponsive for this many suspicion timeouts, instead of one.
 const TIMEOUTS_AFTER_RECOVERY: u32 = 3;
+/// Number of probe intervals after a recovery during which `TIMEOUTS_AFTER_RECOVERY` applies.
 const INTERVALS_AFTER_RECOVERY: u32 = 64;
 
 impl<P: Peer> Membership<P> {
@@ -52,9 +54,9 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Returns how long a member must be unresponsive to count towards a roll call. The threshold is higher while
-    /// members keep recovering, because loss or latency is then the likely cause, and each roll call's suspicions would
-    /// trigger the next.
+    /// Returns how long a member must be unresponsive to count towards starting a roll call. The threshold is higher
+    /// while members keep recovering, because packet loss or latency is then the likely cause, and the suspicions
+    /// raised by one roll call would trigger another.
     fn long_silence(&self, cx: &Cx<'_, P>) -> Duration {
         let config = &cx.config.membership;
         let recently = cx.now.saturating_sub(config.probe_interval * INTERVALS_AFTER_RECOVERY);

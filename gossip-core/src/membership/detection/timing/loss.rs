@@ -27,7 +27,7 @@ impl Loss {
     }
 
     /// Returns how many consecutive pings must fail before packet loss is an unlikely explanation. At loss rates of up
-    /// to 50 %, such a streak occurs by chance about once in 500 times.
+    /// to 50 %, such a streak has a probability of at most about 1 in 500.
     pub(crate) fn significant_streak(self) -> u32 {
         4 + 24 * u32::from(self.loss_rate) * u32::from(self.loss_rate) / (1024 * 1024)
     }

@@ -58,8 +58,9 @@ pub(super) fn suspicion_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> 
     cx.table.loss.stretch(for_peer.max(cx.uplink.min_suspicion_timeout(cx.now))) + excess_ack_timeout(cx, index)
 }
 
-/// Returns the extra wait per potential confirmer before this node declares a suspect down on its own. It is capped so
-/// that a long `suspicion.patience`, which is meant to tolerate pauses of the suspect, is not multiplied.
+/// Returns how much longer to wait, for each member that could have confirmed a suspicion, before this node declares
+/// the suspect down on its own. The wait is capped because a long `suspicion.patience` is meant to tolerate pauses of
+/// the suspect, and should not be multiplied by the number of such members.
 pub(super) fn confirmer_timeout<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let config = &cx.config.membership;
     (config.suspicion.patience * 2).min(config.probe_interval * 5)
@@ -86,7 +87,7 @@ pub(super) fn is_input_stale<P: Peer>(cx: &Cx<'_, P>) -> bool {
     cx.table.paths.own_delay.turns.has_just_stalled(cx.now)
 }
 
-/// Whether this node's pings are blocked because the transport is full.
+/// Whether this node's pings are waiting in its send queue because the transport cannot accept more packets.
 pub(super) fn is_output_delayed<P: Peer>(cx: &Cx<'_, P>) -> bool {
     cx.table.paths.own_delay.is_backlogged
 }
@@ -97,7 +98,7 @@ pub(super) fn is_peer_delayed<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> bo
         || cx.table.response_timeout(index) > cx.config.membership.suspicion.patience
 }
 
-/// Returns the number of failed pings that packet loss cannot plausibly explain.
+/// Returns how many consecutive pings must fail before packet loss is no longer a plausible explanation.
 pub(super) fn conclusive_pings<P: Peer>(cx: &Cx<'_, P>) -> u32 {
     cx.table.loss.significant_streak()
 }

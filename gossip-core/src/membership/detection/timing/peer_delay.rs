@@ -68,7 +68,7 @@ impl Refutations {
         self.is_flapping(now) && !self.is_flapping_unreported
     }
 
-    /// Returns true only once for each episode of flapping.
+    /// Returns whether to report to the application that the member is flapping. This is true only once per episode.
     pub(in crate::membership) fn take_flapping_report(&mut self) -> bool {
         core::mem::take(&mut self.is_flapping_unreported)
     }

@@ -12,7 +12,8 @@ use crate::relay::Signal;
 use crate::time::Instant;
 
 impl<P: Peer> Membership<P> {
-    /// Starts processing timers that were scheduled for `due`.
+    /// Detects whether this process has stalled, by comparing the current time with `due`, the time at which the timer
+    /// should have fired.
     ///
     /// After a stall, acks may still be in the socket buffer, so the probes that are due send one more ping and defer
     /// their decisions for a grace period.

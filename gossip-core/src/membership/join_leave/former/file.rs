@@ -21,7 +21,7 @@ use crate::time::Instant;
 /// Maximum number of members saved. It is small because every change rewrites the whole list.
 const MAX_SAVED: usize = 256;
 /// Flag in the "missing since" field for a member that is written off (long dead, and no longer counted towards a
-/// majority). Versions up to 0.1.4 interpret a flagged value as "just now".
+/// majority). Releases up to 0.1.4 interpret a flagged value as meaning that the member has only just gone missing.
 const WRITTEN_OFF: u32 = 1 << 31;
 
 impl<P: Peer> Membership<P> {

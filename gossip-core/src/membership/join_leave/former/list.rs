@@ -20,16 +20,17 @@ pub(crate) struct FormerMember<P> {
     /// When the member went missing, in Unix minutes, or 0 if it was live.
     #[cfg_attr(not(feature = "kv"), allow(dead_code, reason = "only the journal has former members"))]
     pub(crate) missing_since: u32,
-    /// `Down` or `Left`. It becomes `None` once the table has a non-live row for the member, after which this entry
-    /// only supplies the metadata.
+    /// The status to report, which is `Down` or `Left`. It becomes `None` once the member table itself lists the member
+    /// as down or left, after which this entry only supplies the metadata.
     pub(crate) status: Option<Status>,
 }
 
 #[derive(Debug)]
 pub(crate) struct FormerMembers<P> {
     pub(super) members: Vec<FormerMember<P>>,
-    /// Number of entries with the status `Down` and `Left`, respectively.
+    /// Number of entries with the status `Down`.
     pub(super) down: usize,
+    /// Number of entries with the status `Left`.
     pub(super) left: usize,
     /// When the members become visible to the application, or `None` if they already are.
     pub(super) visible_at: Option<Instant>,
