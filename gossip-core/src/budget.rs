@@ -5,9 +5,9 @@
 
 use crate::config::{Config, ConfigError, ExtraConfig};
 
-/// Memory used by an idle node, and the extra memory that the broadcast protocol needs for its links and initial table
-/// entries.
+/// Memory used by an idle node.
 const FIXED_BYTES: usize = 4000 * size_of::<usize>();
+/// Additional fixed memory that the broadcast protocol needs for its links and initial table entries.
 const FIXED_BROADCAST_BYTES: usize = 32_000;
 
 // The relative weights by which the memory budget is divided. They add up to 100 when all protocols are enabled.
@@ -32,21 +32,23 @@ const WRITER_BYTES: usize = 200;
 const HISTORY_FACTOR: usize = 4;
 /// Minimum memory per key: its slots in the store's lists and indexes, including spare capacity.
 pub(crate) const KEY_SLOT_BYTES: usize = 24 * size_of::<usize>();
-/// Memory needed per unit of `Budget::rows`: the size of one entry, summed over all tables of in-flight operations that
-/// can be full at the same time.
+/// Memory needed per unit of `Budget::rows`. Several tables of in-flight operations can be full at the same time, so
+/// this is the combined size of one entry from each of them.
 const ROW_BYTES: usize = 600;
+/// The lowest value of `Budget::rows`, regardless of the budget.
 const MIN_ROWS: usize = 16;
 /// Minimum number of bytes per unit of weight. A memory budget that yields less is rejected as too small.
 const MIN_UNIT: usize = 400;
 
-/// The limits derived from a memory budget that have no field in [`Config`].
+/// Limits that are derived from the memory budget and have no corresponding field in [`Config`].
 #[derive(Clone, Copy, Debug)]
 #[allow(dead_code, reason = "each feature reads its own limits")]
 pub(crate) struct Budget {
     /// Maximum size of the unread events in bytes, or `None` if there is no budget.
     pub(crate) events: Option<usize>,
-    /// Maximum size of the key-value store, and of a single value, in bytes.
+    /// Maximum size of the key-value store in bytes.
     pub(crate) keys: usize,
+    /// Maximum size of a single value in bytes.
     pub(crate) value: usize,
     /// Maximum number of writers in the causal context.
     pub(crate) writers: usize,
@@ -98,7 +100,7 @@ impl Budget {
             lower(&mut broadcast.max_origins, members);
             lower(&mut broadcast.history_bytes, unit * HISTORY / HISTORY_FACTOR);
             lower(&mut broadcast.ordered_bytes, unit * HISTORY / HISTORY_FACTOR / 2);
-            // Use two thirds of the share, because one download can exceed the limit by up to half.
+            // Use two thirds of the share, because one download can exceed `bulk_bytes` by up to 50 %.
             lower(&mut broadcast.bulk_bytes, unit * PAYLOADS / 3 * 2);
         }
         if cfg!(feature = "direct") {
@@ -112,8 +114,8 @@ impl Budget {
         self.events.is_some()
     }
 
-    /// Whether the tables are at their minimum size. At that size they can still exceed their share of the budget, so
-    /// they must release spare capacity.
+    /// Whether the budget is so small that `rows` is at its minimum. Full tables can then exceed their share of the
+    /// budget, so they must release spare capacity.
     pub(crate) fn is_tight(&self) -> bool {
         self.rows == MIN_ROWS
     }
@@ -156,7 +158,7 @@ fn unit(memory: usize, config: &Config) -> Result<usize, ConfigError> {
     }
 
     let unit = memory.saturating_sub(fixed) / weights;
-    // Small shares, such as a relay queue, get only `2 * unit` bytes, which must be enough for one datagram.
+    // A relay queue gets only `2 * unit` bytes, and must be able to hold one datagram.
     if unit < MIN_UNIT.max(config.transport.datagram_mtu / 2) {
         let must = "be larger: 128000 bytes are enough, or 100 times transport.datagram_mtu if that is more";
         return Err(ConfigError { field: "extra.memory", must });

@@ -4,8 +4,8 @@ use core::fmt;
 
 use crate::wire::DecodeError;
 
-/// The reason why an incoming packet was dropped. These errors come from the network, not from the caller. Only
-/// counters have changed, unless the variant says otherwise.
+/// The reason why an incoming packet was dropped. These errors come from the network, not from the caller. Unless the
+/// variant says otherwise, the packet has no effect on the node apart from its statistics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PacketError {
@@ -27,7 +27,7 @@ pub enum PacketError {
     /// The packet identifies its sender by a short name (a 32-bit identifier) that this node does not know. The node
     /// asks the sender for its full identity.
     UnknownSender,
-    /// The sender is not on this node's allow list.
+    /// This node's members file (`Roster`) does not accept the sender.
     Denied,
     /// This node received one of its own packets.
     OwnPacket,

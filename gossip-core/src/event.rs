@@ -21,7 +21,7 @@ use crate::kv::{Diff, Version};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event<P> {
-    /// The outcome of [`crate::Node::join`], reported separately for each contact (seed node).
+    /// The outcome of a call to [`crate::Node::join`], reported separately for each contact (seed node).
     Join {
         /// The contact's address, as passed to `join`.
         contact: P,
@@ -30,9 +30,11 @@ pub enum Event<P> {
     },
     /// Changes to the member table since the previous batch, with one entry per member, in order of first change.
     Members(Vec<MemberEvent<P>>),
-    /// The network may be partitioned. Either this node no longer receives any packets, or many members failed at about
-    /// the same time: at least three members and a quarter of those known, or all of this node's peers if it has two or
-    /// more.
+    /// The network may be partitioned. This is reported in any of these cases:
+    ///
+    /// - This node no longer receives any packets.
+    /// - At least three members, making up at least a quarter of the known members, failed at about the same time.
+    /// - This node has two or more peers, and all of them failed at about the same time.
     ///
     /// The event is emitted once the counts have stabilised, and again whenever they change by an eighth of the known
     /// members. A mass failure is indistinguishable from a partition. A two-member cluster reports only
@@ -40,12 +42,13 @@ pub enum Event<P> {
     Partition {
         /// Number of members that are still reachable, including this node.
         reachable: usize,
-        /// The cluster size before the partition: the live members plus those declared down since one minute before it
-        /// began. Members that left are not counted.
+        /// The cluster size before the partition: the live members, plus those that were declared down during the
+        /// partition or in the minute before it began. Members that left are not counted.
         roster: usize,
     },
-    /// The partition reported by [`Event::Partition`] has healed: fewer than an eighth of the known members are
-    /// missing, or at most one. The rest have returned, left or expired (`membership.forget_after`).
+    /// The partition reported by [`Event::Partition`] has healed: at most one member is still missing, or fewer than an
+    /// eighth of the known members are. The other missing members have returned, left or expired
+    /// (`membership.forget_after`).
     Healed {
         /// As in [`Event::Partition`].
         reachable: usize,
@@ -53,8 +56,8 @@ pub enum Event<P> {
         roster: usize,
     },
     /// A contact sees this node at an address other than the advertised one. Either there is NAT between them, or the
-    /// advertised address, which other members send to, is wrong. When the addresses match again, the event is emitted
-    /// with the same address in both fields.
+    /// advertised address is wrong. Other members send their packets to the advertised address. When the addresses
+    /// match again, the event is emitted with the same address in both fields.
     SeenAt {
         /// The source address of this node's packets, as seen by the contact.
         observed: P,
@@ -110,9 +113,14 @@ pub enum Event<P> {
     Unacknowledged(MessageId),
     /// Some or all broadcast messages in this range were lost, and the node has stopped waiting for them.
     ///
-    /// This happens if no reachable member has them cached, later messages arrived without them, an ordered message
-    /// timed out waiting for them, or their large payloads are no longer available. Messages published before this
-    /// member joined are not reported.
+    /// This happens in any of these cases:
+    ///
+    /// - No reachable member has them cached.
+    /// - Later messages arrived without them.
+    /// - An ordered message timed out waiting for them.
+    /// - Their large payloads are no longer available.
+    ///
+    /// Messages published before this member joined are not reported.
     #[cfg(feature = "broadcast")]
     Gap {
         /// The publisher's id and generation.
@@ -129,7 +137,7 @@ pub enum Event<P> {
     /// A direct message, delivered once.
     #[cfg(feature = "direct")]
     Direct(Direct),
-    /// The outcome of [`crate::Node::send_to`].
+    /// The outcome of a direct message sent with [`crate::Node::send_to`].
     #[cfg(feature = "direct")]
     Sent {
         /// The message's id.
@@ -172,14 +180,15 @@ pub enum Event<P> {
     /// is the number of dropped events. The member table and the key-value store are still up to date.
     /// [`crate::Config::max_events`] lists the kinds.
     Lagged(u64),
-    /// A member or one of its consumers is too slow, so this node no longer applies backpressure on its behalf. That
-    /// member is now missing broadcast messages.
+    /// A member, or a subscriber on that member, reads too slowly, so this node no longer slows down publishing for it.
+    /// That member is now missing broadcast messages.
     ///
     /// The event is not repeated until that member has gone five minutes without missing a message.
     /// [`crate::broadcast::Broadcasts::laggards`] reports how many messages it has missed.
     #[cfg(feature = "broadcast")]
     LeftBehind(NodeId),
-    /// [`crate::Node::access_status`] has changed. Persist [`crate::Node::saved_access`] now.
+    /// The status returned by [`crate::Node::access_status`] has changed. Call [`crate::Node::saved_access`] and
+    /// persist the result now.
     #[cfg(feature = "access")]
     Access,
 }
@@ -214,7 +223,7 @@ pub struct MemberEvent<P> {
 pub enum MemberChange {
     /// The member is alive. It has joined or recovered, or is no longer suspected.
     Up,
-    /// The member's address, metadata or hints changed.
+    /// The member's address, metadata or transport hints changed.
     Updated,
     /// The member is alive again but flapping: it has failed or nearly failed three times in about ten minutes. This is
     /// reported once, instead of [`Self::Up`].

@@ -6,6 +6,6 @@ pub enum Lane {
     /// For small, latency-sensitive packets. Each is one datagram of at most `transport.datagram_mtu` bytes.
     Datagram,
     /// For large packets that can tolerate delay. Each is one frame of at most `transport.stream` bytes. This lane is
-    /// used only if that setting is present.
+    /// used only if `transport.stream` is set.
     Stream,
 }

@@ -10,7 +10,7 @@ use crate::time::Instant;
 ///
 /// `gossip_handle::Handle::attach` does this for the async adapters, and `gossip_sim::lab` for simulated clusters.
 pub trait Layer<P: Peer> {
-    /// Port of this layer's direct messages, below [`crate::direct::PORTS`].
+    /// Returns the port for this layer's direct messages. It must be less than [`crate::direct::PORTS`].
     fn port(&self) -> u8;
 
     /// Whether this layer handles direct messages on `port`. A layer composed of other layers uses several ports.

@@ -139,7 +139,8 @@
 //!
 //! - **Determinism.** The same seed and the same sequence of calls always produce the same output.
 //! - **Untrusted input.** Network input never causes a panic, a hang or unbounded memory use; any panic is a bug in
-//!   this crate. If a call rejects network input with an error, only counters have changed.
+//!   this crate. If a call rejects network input with an error, the node's state is unchanged apart from its
+//!   statistics.
 //! - **Bounded memory.** Every table and queue has a limit. [`Config`] documents the configurable limits and what
 //!   happens at each, and [`ExtraConfig::memory`] derives them all from a single budget in bytes.
 //! - **Few copies.** Packets are encoded directly into your buffer when you poll for them; only relayed packets are

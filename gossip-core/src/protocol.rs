@@ -31,27 +31,28 @@ use crate::time::Instant;
 use crate::wire::{ClusterKey, Writer};
 
 /// The context passed to every protocol call, with the state that all protocols share.
-///
-/// `me` is this node's identity, `hashes` is the cluster's hash key, and `table` is the member table, which only
-/// membership may modify. `uplink` estimates the capacity and queue of this node's own network link.
 #[derive(Debug)]
 pub(crate) struct Cx<'a, P> {
     pub(crate) now: Instant,
     /// The last wall-clock reading: when it was taken, and the Unix time in milliseconds.
     #[cfg_attr(not(feature = "kv"), allow(dead_code, reason = "orders writes, nothing else"))]
     pub(crate) wall: (Instant, u64),
+    /// This node's identity.
     pub(crate) me: &'a mut Identity,
     pub(crate) config: &'a Config,
     pub(crate) budget: &'a Budget,
+    /// The cluster's hash key.
     #[cfg_attr(
         not(any(feature = "kv", feature = "direct")),
         allow(dead_code, reason = "sums up what was seen of the map")
     )]
     pub(crate) hashes: &'a ClusterKey,
+    /// The member table. Only the membership protocol may modify it.
     pub(crate) table: &'a mut Table<P>,
     pub(crate) rng: &'a mut Rng,
     pub(crate) events: &'a mut EventQueue<P>,
     pub(crate) stats: &'a mut Stats,
+    /// Estimates of the capacity and queue length of this node's own network link.
     pub(crate) uplink: &'a mut Uplink,
 }
 
@@ -180,7 +181,8 @@ pub(crate) trait Urgency {
 
 /// Number of priority levels for queued packets.
 const RANKS: usize = 3;
-/// The initial capacity of a queue. Queues never shrink below it, so that occasional packets do not allocate.
+/// The initial capacity of a queue. A queue that has not grown beyond it keeps its memory when it drains, so that
+/// occasional packets do not cause allocations.
 const FIRST_CAPACITY: usize = 4;
 
 /// A bounded queue of intents (packets that are not encoded yet) for each lane.

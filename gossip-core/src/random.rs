@@ -21,7 +21,7 @@ impl Rng {
         self.0.next_u64()
     }
 
-    /// Returns a number below `bound`, or zero if `bound` is zero. The bias is negligible, below 2^-32 x bound.
+    /// Returns a number below `bound`, or zero if `bound` is zero. The bias is negligible, less than `bound / 2^32`.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         ((u128::from(self.u64()) * bound as u128) >> 64) as usize
     }

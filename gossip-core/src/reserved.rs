@@ -24,10 +24,11 @@ pub mod key {
     /// Key in each member's own namespace that holds its ratings of workers. It is hidden from key listings and
     /// watches.
     pub const OPINIONS: &[u8] = b"_gossip/opinions";
-    /// Prefix of the keys in each member's own namespace that record the invites through which it joined. They are
-    /// hidden from key listings and watches.
+    /// Prefix of the keys in each member's own namespace that record the invites through which it joined. These keys
+    /// are hidden from key listings and watches.
     pub const ACCESS: &[u8] = b"_gossip/access/";
-    /// Key in each member's own namespace that holds its agent card.
+    /// Key in each member's own namespace that holds its agent card, which describes its skills to Agent2Agent (A2A)
+    /// clients.
     pub const CARD: &[u8] = b"card";
     /// Prefix of the keys in each member's own namespace that hold its contributions to aggregates.
     pub const AGGREGATES: &str = "aggregate/";
@@ -51,7 +52,7 @@ pub mod agreed {
 pub mod topic {
     /// Key-value writes. This topic is never delivered to the application.
     pub const KV: &[u8] = b"\0kv";
-    /// Prefix of the topics below.
+    /// Common prefix of the query and reachability topics.
     pub const PREFIX: &[u8] = b"@gossip/";
     /// Query requests.
     pub const QUERY: &[u8] = b"@gossip/query";

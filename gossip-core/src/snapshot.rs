@@ -14,8 +14,8 @@
 //!
 //! The runs (ranges of seen versions) and keys belong to the key-value store. A node without the store writes none, and
 //! skips them when reading. A key's state is encoded like a full entry in the wire format, and a TTL with all bits set
-//! means no expiry. The last key may be an *annex*, which holds the wall-clock time and the writes that are not known
-//! to be superseded.
+//! means no expiry. The last key may be the pseudo-key `@annex`. Its value is the *trailer*, which holds the wall-clock
+//! time and the writes that are not known to be superseded (see `kv/persist/trailer.rs`).
 //!
 //! A node with a journal writes version 3, which adds the snapshot's 16-byte journal position after the version.
 //!
@@ -134,8 +134,8 @@ impl<P: Peer> Snapshot<'_, P> {
 /// Tracks progress while [`Snapshot::piece`] encodes a snapshot in chunks. Chunking avoids copying a large store or
 /// blocking the node for long.
 ///
-/// After the last chunk, write [`Self::count`] at its offset in the snapshot, and then append the [`SnapshotSum`] of
-/// all bytes.
+/// After the last chunk, call [`Self::count`] and write the returned bytes at the returned offset in the snapshot. Then
+/// compute a [`SnapshotSum`] over the whole snapshot, and append the checksum.
 #[cfg(feature = "kv")]
 #[derive(Debug)]
 pub struct SnapshotPieces {
@@ -417,7 +417,7 @@ mod tests {
             let [then, now] =
                 [&filled(), &node].map(|node| node.kv().get(Scope::Shared, &[key]).map(|at| at.value.to_vec()));
             let restored = next.kv().get(Scope::Shared, &[key]).map(|entry| entry.value.to_vec());
-            // Some keys changed twice.
+            // Some keys changed twice, so the snapshot may hold an intermediate value.
             let known = [then, now, Some(b"new".to_vec())];
             assert!(known.contains(&restored), "{key}: {restored:?} is none of {known:?}");
         }

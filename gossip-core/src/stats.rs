@@ -16,7 +16,7 @@ pub struct CounterInfo<S> {
 }
 
 /// Declares [`Stats`] and its metrics. Counters with their own metric come first, and their doc comments are exported
-/// as the metric's help text. They are followed by the metrics that have one counter per reason.
+/// as the metric's help text. After them come the metrics that have one counter for each value of a `reason` label.
 macro_rules! counters {
     (
         $(#[doc = $help:literal] $name:ident: $metric:literal,)*
@@ -286,7 +286,8 @@ pub struct Queues {
     /// At the limit, a new datagram evicts the newest of the lowest-priority datagrams, or is itself dropped if none
     /// has a lower priority than it. Drops are counted in [`Stats::dropped_intents`].
     pub intents: Fill,
-    /// Tombstones of members that are down or have left. At the limit, those superseded by newer records are removed.
+    /// Tombstones of members that are down or have left. At the limit, tombstones that have been superseded by a newer
+    /// record of their member are removed.
     pub graves: Fill,
     /// The broadcast queues.
     pub broadcast: BroadcastQueues,
@@ -296,8 +297,9 @@ pub struct Queues {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BroadcastQueues {
-    /// Messages of one class queued for one neighbour. At half the limit, the application's messages are rejected. At
-    /// the limit, other members' messages are not pushed, and are counted in [`Stats::broadcast_outbox_full`].
+    /// Messages of one class queued for one neighbour. Once the queue is half full, the application's messages are
+    /// rejected. Once it is full, other members' messages are not pushed, and are counted in
+    /// [`Stats::broadcast_outbox_full`].
     pub outbox: Fill,
     /// Queued broadcast datagrams.
     ///

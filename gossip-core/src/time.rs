@@ -75,8 +75,8 @@ fn earliest_of(deadlines: &[Option<Instant>]) -> Option<Instant> {
 pub(crate) struct Throttle(TokenBucket);
 
 impl Throttle {
-    /// Returns the time until the bucket is full again. Callers allow an operation while this is below their burst
-    /// size.
+    /// Returns the time until the bucket is full again. Callers allow an operation while this time is below their burst
+    /// size, which is also expressed as a duration.
     pub(crate) fn debt(mut self, now: Instant) -> Duration {
         self.0.refill(now.0, 1);
         Duration::from_micros(self.0.missing())

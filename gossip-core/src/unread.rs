@@ -10,6 +10,7 @@ use crate::time::Instant;
 
 /// A reader is considered stalled if it neither drains its queue nor reads [`MIN_PROGRESS`] messages within this time.
 const READER_TIMEOUT: Duration = Duration::from_secs(20);
+/// Number of messages that a reader with a backlog must read within `READER_TIMEOUT` to count as making progress.
 const MIN_PROGRESS: usize = 200;
 /// Approximate memory overhead per queued message, in bytes.
 const OVERHEAD: usize = 128;
@@ -39,8 +40,9 @@ pub struct Unread {
     bytes: usize,
     has_begun: bool,
 
-    /// The start of the current progress interval, and the number of messages read during it.
+    /// When the current `READER_TIMEOUT` interval started, or `None` if none is running.
     waiting_since: Option<Instant>,
+    /// Number of messages read in the current interval.
     read: usize,
     /// After an overflow, the length to which the queue must drain before it accepts messages again. This gives the
     /// reader one long gap instead of many short ones.
@@ -50,7 +52,8 @@ pub struct Unread {
 
 impl Unread {
     /// Decides whether to queue a payload of `len` bytes, and updates the counts. `has_room` indicates that the queue
-    /// is below its normal limit.
+    /// is below its normal limit. Above that limit, the payload is queued only if the reader is awaited and the queue
+    /// holds less than `max_bytes`.
     pub fn admit(&mut self, now: Instant, len: usize, has_room: bool, max_bytes: usize) -> bool {
         let is_awaited = self.is_awaited(now);
         let fits = match self.resume_at {

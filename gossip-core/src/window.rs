@@ -2,10 +2,10 @@
 
 use gossip_collections::SmallVec;
 
-/// Minimum span of a window.
+/// Minimum size of a window, in sequence numbers.
 pub(crate) const WINDOW: u64 = 1024;
-/// Maximum distance between a missing broadcast message and the newest one. This covers several seconds of traffic on a
-/// saturated link.
+/// Maximum distance, in sequence numbers, between a missing broadcast message and the newest message from the same
+/// origin. This covers several seconds of traffic on a saturated link.
 #[cfg(feature = "broadcast")]
 pub(crate) const MAX_SEQUENCE_GAP: u64 = 16 * WINDOW;
 

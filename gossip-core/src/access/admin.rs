@@ -12,8 +12,8 @@ use super::{AccessError, Invite, InviteId, Ticket, View, unix_seconds};
 use crate::identity::{Identity, NodeId};
 use crate::seal::{KeyPair, Keyring};
 
-/// An access change. Every change rotates the cluster key, and merges any rival (concurrently signed) lists that the
-/// member has seen.
+/// An access change. Every change rotates the cluster key. It also merges any rival (concurrently signed) access lists
+/// in the view that it is based on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
@@ -28,7 +28,7 @@ pub enum Change {
     },
     /// Revokes all invites issued so far, including unused ones. No member is expelled.
     RevokeAll,
-    /// Expels a member and revokes its invite, or all invites if its invite is unknown.
+    /// Expels a member and revokes the invite that it joined with. If that invite is unknown, all invites are revoked.
     Expel {
         /// The member to expel.
         member: NodeId,
@@ -121,7 +121,8 @@ impl Admin {
         let cards: BTreeSet<Entry> =
             view.all_cards().filter(|card| card.is_valid(&self.realm)).map(|card| card.entry).collect();
         let mut members: BTreeMap<Entry, u32> = view.lists().flat_map(|list| list.body.kept.iter().copied()).collect();
-        // A member that is already in `kept` must not gain another entry under a revoked or expired invite.
+        // Only add cards whose invite is still valid. Otherwise a member that is already in `kept` could gain a second
+        // entry under a revoked or expired invite.
         let is_open =
             |entry: &&Entry| view.lists().all(|list| list.check_invite(&entry.invite, list.head.date).is_ok());
         members.extend(cards.iter().filter(is_open).map(|entry| (*entry, date)));
@@ -134,8 +135,8 @@ impl Admin {
     }
 }
 
-/// Starts the body of the next access list. It retires every key that the view's lists use or have retired, and revokes
-/// every invite that they revoke.
+/// Returns the part of the next access list that carries over from the view's lists. It retires every key that those
+/// lists use or have retired, and keeps all their revocations.
 fn inherited(view: &View) -> Body {
     let mut body = Body::default();
     let earlier = (0..MAX_HISTORY).flat_map(|age| view.lists().filter_map(move |list| list.body.retired.get(age)));

@@ -1,5 +1,5 @@
-//! Member certificates. A *card* binds a member's id to its access key. It is signed by the member's invite, which is
-//! in turn signed by the admin.
+//! Member certificates. A *card* binds a member's id to its access key. The card is signed with the key of the member's
+//! invite, and the invite is signed by the admin.
 
 use alloc::vec::Vec;
 

@@ -68,8 +68,8 @@ impl Realm {
         KeyPair::has_signed(by, purpose.name(), &[&self.digest(), message].concat(), signature)
     }
 
-    /// Returns the key that encrypts key requests and responses. It can be derived from any invite, so it protects only
-    /// against parties that have no invite.
+    /// Returns the key that encrypts key requests and responses. It can be derived from any invite to this cluster, so
+    /// it protects only against parties that have no invite.
     pub(super) fn handshake_key(&self) -> Key {
         self.derive(self.admin.as_bytes(), b"gossip/1 access door")
     }
@@ -102,9 +102,9 @@ impl Realm {
     }
 }
 
-/// An ephemeral X25519 key pair, which is discarded once it has been used to receive a key. Stealing a disk later
-/// therefore does not help to decrypt a recorded exchange. Stealing the process's memory may, because the random number
-/// generator keeps its seed.
+/// An ephemeral X25519 key pair, which is discarded once it has been used to receive a key. An attacker who later
+/// steals the disk therefore cannot decrypt a recorded exchange. One who reads the process's memory may be able to,
+/// because the random number generator keeps its seed.
 pub(super) struct EphemeralKey {
     secret: <Kem as hpke::Kem>::PrivateKey,
     pub(super) public: [u8; 32],

@@ -6,11 +6,11 @@ use core::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// The invite was revoked, or one of its members was expelled.
+    /// The invite was revoked, or a member that joined with it was expelled.
     Closed,
     /// The invite has expired.
     Expired,
-    /// The invite has an expiry time, and the responding member's clock is unset or behind.
+    /// The invite has an expiry time, which the responding member cannot check because its clock is unset or behind.
     NoDate,
 }
 

@@ -1,7 +1,7 @@
 //! The request-response protocol by which members obtain the cluster key from each other.
 //!
-//! The responder is stateless and need not be trusted, because the admin's signature on the list header authenticates
-//! the key.
+//! The responder keeps no state per request. It need not be trusted, because the admin signs the access list's header,
+//! which contains a hash of the key.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -21,7 +21,8 @@ use crate::time::{Instant, earliest};
 
 /// Minimum interval between key requests to the same address.
 const MIN_ASK_INTERVAL: Duration = Duration::from_millis(400);
-/// Maximum number of key requests per `MIN_ASK_INTERVAL`. It also limits the packets queued for the transport.
+/// Maximum number of key requests per `MIN_ASK_INTERVAL`. This is also the maximum number of access packets queued for
+/// sending.
 pub(super) const MAX_PENDING: usize = 128;
 /// Maximum number of messages per second whose signatures are verified.
 pub(super) const MAX_VERIFICATIONS: u32 = 200;
@@ -100,8 +101,8 @@ impl<P: Peer> Exchange<P> {
 }
 
 impl<P: Peer> Access<P> {
-    /// Asks a peer whether it has a different cluster key. Does nothing if the peer was asked recently, or if a list
-    /// download already has enough sources.
+    /// Asks a peer whether it has a different cluster key. Does nothing if the peer was asked recently, or if this node
+    /// is running and is already downloading an access list from enough members.
     pub(crate) fn ask(&mut self, now: Instant, to: &P, lane: Lane) {
         if self.is_running() && self.exchange.fetch.as_ref().is_some_and(Fetch::has_enough_sources) {
             return;
@@ -145,7 +146,7 @@ impl<P: Peer> Access<P> {
         ask
     }
 
-    /// Returns the addresses of the most recent requests.
+    /// Returns the addresses to which the most recent key requests were sent.
     pub(crate) fn asked(&self) -> impl Iterator<Item = &P> {
         self.exchange.requests.iter().map(|request| &request.to)
     }
@@ -156,7 +157,7 @@ impl<P: Peer> Access<P> {
     }
 
     /// Handles a packet of the access protocol. Returns `None` if it cannot be decrypted or is invalid. A packet from
-    /// an outsider costs at most three decryption attempts.
+    /// outside the cluster costs at most three decryption attempts.
     pub(crate) fn handle_packet(&mut self, context: &PacketContext<'_, P>, packet: &mut [u8]) -> Option<Effect> {
         if let Some(message) = open_packet(&self.handshake_key, packet) {
             return match Message::decode(message)? {
@@ -174,8 +175,8 @@ impl<P: Peer> Access<P> {
         }
 
         let (grant, list_key) = self.held.as_ref().filter(|_| self.rejection.is_none())?;
-        // Pieces of the access list bypass congestion control, because measuring this node's uplink requires a peer
-        // that already has the new key. The requester controls the rate instead.
+        // Pieces of the access list bypass congestion control, because it depends on measuring this node's uplink,
+        // which requires a peer that already has the new key. The requester controls the rate instead.
         if let Message::Fetch(index) = Message::decode(open_packet(list_key, packet)?)? {
             let piece = Message::Piece(index, grant.list.bytes.chunks(PIECE_LEN).nth(index as usize)?);
             self.exchange.send(context.from, context.lane, seal_packet(list_key, &piece.encode(), self.rng.next_u64()));
@@ -275,8 +276,9 @@ impl<P: Peer> Access<P> {
         if let Phase::Starting(until) = self.phase {
             let requests = &self.exchange.requests;
             let is_answered = !requests.is_empty() && requests.iter().all(|request| request.is_answered);
-            // Wait for the deadline if a contact is still being resolved or has refused this node. A contact that has
-            // not been asked yet may have a newer list, or may provide the key despite the refusal.
+            // Do not end the startup phase early while a contact's name is being resolved, or after a refusal. A
+            // contact that has not been asked yet may have a newer list, or may provide the key even though another one
+            // refused.
             if until <= now || is_answered && !self.is_resolving && self.refusal.is_none() {
                 self.phase = Phase::Waiting;
             }

@@ -11,7 +11,7 @@ use crate::lane::Lane;
 use crate::seal::cipher::Key;
 use crate::time::Instant;
 
-/// Number of pieces requested concurrently. They take a third of a second at 256 kbit/s.
+/// Number of pieces requested concurrently. Transferring that many takes a third of a second at 256 kbit/s.
 pub(super) const WINDOW: usize = 20;
 /// The missing pieces are requested again if none arrives for this long.
 const RETRY_TIMEOUT: Duration = Duration::from_millis(400);

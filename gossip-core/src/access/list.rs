@@ -13,7 +13,7 @@ use super::{AccessError, InviteId, Refusal};
 use crate::identity::{Identity, NodeId};
 use crate::seal::KeyPair;
 
-/// Maximum number of retired keys in a list, and also of revoked invites.
+/// Maximum number of retired keys that a list records. The same limit applies to its revoked invites.
 pub(super) const MAX_HISTORY: usize = 256;
 /// A clock is considered wrong if it is more than this many seconds behind the list's signing time.
 const CLOCK_TOLERANCE: u32 = 3600;
@@ -172,7 +172,8 @@ impl List {
         if self.body.keeps(entry) { Ok(()) } else { self.check_invite(&entry.invite, unix_secs) }
     }
 
-    /// Whether this list admitted the member at signing time. If so, the member may have received the list's key.
+    /// Whether this list admitted the member at the time when the list was signed. If so, the member may have received
+    /// the list's key.
     pub(super) fn admits(&self, entry: &Entry) -> bool {
         self.check_member(entry, self.head.date).is_ok()
     }

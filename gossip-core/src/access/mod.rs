@@ -4,9 +4,10 @@
 //! that defines who is admitted, and any member gives the key to a node that the list admits. Every change produces a
 //! new list and rotates the key.
 //!
-//! Each member has an *access key* pair and presents a *card*, a certificate for that key which is signed by its
-//! invite. A list *closes* (revokes) invites, *keeps* members whose invite is no longer valid, and *retires* the keys
-//! of its predecessors. Concurrent changes produce *rival* lists, which the next change merges.
+//! Each member has an *access key* pair and presents a *card*, a certificate for that key pair. The card is signed with
+//! the key of the member's invite. An access list *closes* (revokes) invites and *retires* the cluster keys of earlier
+//! lists. It also names the members that it *keeps*, which stay admitted even if their invite is no longer valid.
+//! Concurrent changes produce *rival* lists, which the next change merges.
 //!
 //! No cryptographer has reviewed this protocol.
 //!

@@ -2,16 +2,17 @@
 //!
 //! If the refusal is based on a newer access list, the node's key has been retired, and anyone still using that key may
 //! have been expelled. The node is then *rejected*: it neither uses nor shares a key until it obtains a list that is at
-//! least as new as the refusing list. Finding peers that still use the old key does not lift the rejection, because
-//! they may have been expelled too.
+//! least as new as the *refusing list*, the one on which the refusal is based. Finding peers that still use the old key
+//! does not lift the rejection, because they may have been expelled too.
 //!
 //! The admin signs the header of the refusing list, but not the refusal. Two kinds of refusal therefore do not cause a
 //! rejection:
 //!
-//! - One that depends on the sender's clock, unless this node's clock agrees.
-//! - One by a *rival* list, which was made concurrently and does not retire this node's key. A header does not name
-//!   the retired keys, so the node can rule out only lists that are not newer than its own. For the others it relies on
-//!   the responder, which sends `Same` instead of refusing a key that it has not retired.
+//! - A refusal that depends on the responder's clock, unless this node's clock confirms it.
+//! - A refusal based on a *rival* list, which was signed concurrently with this node's list and does not retire this
+//!   node's key. A header does not name the retired keys, so the node itself can dismiss a refusal only if the list's
+//!   number is not higher than that of its own list. Otherwise it relies on the responder, which answers `Same` instead
+//!   of refusing if its list has not retired the requester's key.
 
 use super::crypto::KeyHash;
 use super::exchange::PacketContext;
@@ -76,16 +77,16 @@ impl<P: Peer> Access<P> {
     /// Clears the recorded refusal after this node has obtained `list`, unless `list` is older than the access list
     /// under which the node was refused.
     ///
-    /// Receiving a rival (concurrently signed) list does not change this node's key. Such a list clears the refusal
-    /// only if it equals or succeeds the list that caused the refusal, because that proves that the refusal came from a
-    /// concurrent change.
+    /// Receiving a rival (concurrently signed) list does not change this node's key. A rival clears the refusal only if
+    /// it is the refusing list or a successor of it. In that case, the refusal is known to have come from a concurrent
+    /// change.
     pub(super) fn review_refusal(&mut self, list: &List, is_rival: bool) {
         let lifted = self
             .rejection
             .take_if(|it| if is_rival { list.covers(&it.head) } else { list.head.number >= it.head.number });
 
-        // If `list` was made concurrently with the refusing list, merging them will expel this node. Keep reporting the
-        // refusal in that case.
+        // If `list` was made concurrently with the refusing list, merging the two lists will expel this node. Keep
+        // reporting the refusal in that case.
         let is_still_refused = self.has_started() && lifted.is_some_and(|it| !list.covers(&it.head));
         if self.rejection.is_none() && !is_still_refused {
             self.refusal = None;

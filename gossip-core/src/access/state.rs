@@ -73,7 +73,8 @@ pub(crate) struct Access<P> {
     pub(super) card: Card,
     /// The current list with its cluster key, and the derived key that encrypts the list in transit.
     pub(super) held: Option<(Grant, Key)>,
-    /// The saved state for a previous admin. It is kept until the key changes, in case the new invite was a mistake.
+    /// The state that this node saved under a previous admin. It is kept until the cluster key next changes, in case
+    /// the node was given the new admin's invite by mistake.
     previous_admin: Option<Record>,
     pub(super) rivals: Vec<List>,
     pub(super) refusal: Option<Refusal>,
@@ -207,8 +208,9 @@ impl<P: Peer> Access<P> {
 
     /// Returns the key, value and TTL of the store entry that publishes this node's card (certificate).
     ///
-    /// The key includes the invite's id, so a machine that reuses a member id does not overwrite a card from another
-    /// invite. When the member is expelled, the admin can therefore also find the invites that earlier machines used.
+    /// The key includes the invite's id, so a machine that reuses a member id with a different invite does not
+    /// overwrite the earlier card. When that member is expelled, the admin can therefore find every invite that was
+    /// used with its id.
     pub(crate) fn card(&self) -> (Vec<u8>, Vec<u8>, Duration) {
         let entry = self.card.entry;
         let name = [ACCESS, entry.invite.id.to_string().as_bytes()].concat();

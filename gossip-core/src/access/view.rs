@@ -30,11 +30,11 @@ pub struct View {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct InviteUse {
-    /// Whether the invite was revoked, directly or by expelling one of its members.
+    /// Whether the invite was revoked, either directly or by expelling a member that joined with it.
     pub is_closed: bool,
     /// When the invite expires, as a Unix time in milliseconds.
     pub expires_ms: Option<u64>,
-    /// The members that are still admitted.
+    /// The members that joined with the invite and are still admitted.
     pub members: Vec<NodeId>,
 }
 
@@ -44,7 +44,7 @@ impl View {
         &self.cluster
     }
 
-    /// Returns the sequence number of the member's access list, which counts the changes.
+    /// Returns the sequence number of the member's access list. It increases with each access change.
     pub fn number(&self) -> u32 {
         self.list.head.number
     }
@@ -77,7 +77,7 @@ impl View {
         invites
     }
 
-    /// Returns whether any member persists the list. Otherwise the list is lost when all members stop.
+    /// Returns whether any member persists the access list. If none does, the list is lost when all members stop.
     pub fn has_disk(&self) -> bool {
         self.admitted().any(|entry| entry.has_disk)
     }

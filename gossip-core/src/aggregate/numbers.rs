@@ -45,7 +45,7 @@ impl Default for Numbers {
 
 impl Numbers {
     pub(super) fn new(mut numbers: Vec<(f64, NodeId)>) -> Self {
-        // Negative zero counts as zero.
+        // Adding zero turns -0.0 into 0.0, so that the two sort as equal.
         numbers.iter_mut().for_each(|(number, _)| *number += 0.0);
         numbers.sort_unstable_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
         Self(Source::Sorted(numbers))
@@ -160,7 +160,7 @@ impl Estimates {
     }
 }
 
-/// Compensated summation, which preserves small terms (Neumaier, 1974).
+/// Sums the numbers with compensated summation, so that small terms are not lost to rounding (Neumaier, 1974).
 fn sum(numbers: impl Iterator<Item = f64>) -> f64 {
     let (sum, lost) = numbers.fold((0.0_f64, 0.0), |(sum, lost), number| {
         let next = sum + number;
@@ -170,7 +170,8 @@ fn sum(numbers: impl Iterator<Item = f64>) -> f64 {
     sum + lost
 }
 
-/// Newton's method, since `core` has no square root. Halving the exponent gives a first guess within 7 %.
+/// Computes a square root with Newton's method, because `core` does not provide one. Halving the exponent gives a first
+/// guess within 7 %.
 pub(super) fn square_root(square: f64) -> f64 {
     if square <= 0.0 {
         return 0.0;

@@ -11,7 +11,7 @@ pub enum Safeguard {
     Veto,
     /// Several observers must fail to reach a suspect before it is declared down.
     Confirmations,
-    /// A member does not report a suspect if the members that it asked to probe the suspect do not reply either.
+    /// A member does not report a failed probe if the members that it asked to probe indirectly do not reply either.
     Abstention,
     /// A member pings a peer itself before it accepts a report that the peer is down.
     Asking,

@@ -7,8 +7,8 @@ use super::{ConfigError, check, check_interval};
 /// The algorithm that disseminates broadcast messages. All members of a cluster should use the same mode.
 ///
 /// The modes other than `Tree` are textbook gossip algorithms. They use random peers instead of an overlay, at the cost
-/// of more duplicates or higher latency, and they ignore a message's class. Messages that they miss are pulled later,
-/// unless [`BroadcastConfig::repair`] is disabled.
+/// of more duplicates or higher latency, and they treat all message classes alike. A member that misses a message pulls
+/// it later, unless [`BroadcastConfig::repair`] is disabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 pub enum BroadcastMode {
@@ -47,8 +47,9 @@ impl BroadcastMode {
 
 /// Broadcast settings.
 ///
-/// Messages are pushed along a spanning tree of the overlay, announced over its other links, and pulled by members that
-/// missed them (Plumtree, Leitão et al., SRDS 2007; anti-entropy, Demers et al., PODC 1987).
+/// Each member keeps links to a few neighbours, and these links form the *overlay*. Messages are pushed along a
+/// spanning tree of the overlay, announced over the remaining links, and pulled by members that missed them (Plumtree,
+/// Leitão et al., SRDS 2007; anti-entropy, Demers et al., PODC 1987).
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct BroadcastConfig {
@@ -67,8 +68,8 @@ pub struct BroadcastConfig {
     pub transmits: u16,
     /// Controls when a member stops gossiping a message: 1 to 32, default 3.
     ///
-    /// In `rumour` mode, it stops once this many receivers already had the message. In `median_counter` mode, this is
-    /// the maximum of a message's counter, and the member stops this many rounds after the counter reaches it.
+    /// In `rumour` mode, the member stops once this many receivers have reported the message as a duplicate. In
+    /// `median_counter` mode, it stops this many rounds after the message's counter has reached this value.
     pub rumour_counter: u8,
     /// Whether members compare their messages during probes and pull the ones that they missed. Without repair, missed
     /// messages are never recovered, so disable it only for measurements. Default true.
@@ -79,8 +80,8 @@ pub struct BroadcastConfig {
     /// Number of additional neighbours that a node selects at random: 1 to 4, default 1. They keep the overlay
     /// connected and reduce its diameter.
     pub random_neighbours: usize,
-    /// Maximum number of neighbours: 6 to 12, default 9. A member that has no neighbours is accepted even above this
-    /// limit.
+    /// Maximum number of neighbours: 6 to 12, default 9. Even at this limit, the node accepts a link from a member that
+    /// has no other neighbours.
     pub max_neighbours: usize,
     /// Number of random members whose round-trip time is measured to find nearby neighbours: 8 to 1 024, default 64.
     pub candidates: usize,
@@ -89,7 +90,7 @@ pub struct BroadcastConfig {
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub announce_after: Duration,
     /// How long messages are cached for members that missed them. The effective value is at least 8 times the effective
-    /// value of `announce_after`. A member that is partitioned for longer misses messages. Default 150 s.
+    /// value of `announce_after`. A member that is partitioned for longer than this loses messages. Default 150 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub history: Duration,
     /// Maximum size of the message cache in bytes: at least 64 KiB, default 4 MiB. When it is full, the oldest messages
@@ -99,12 +100,13 @@ pub struct BroadcastConfig {
     /// that join late or were partitioned catch up more slowly, but put less load on the others. The default, 0, means
     /// no limit.
     pub catch_up_bytes_per_second: u64,
-    /// Maximum total size of the cached large payloads (those that do not fit in a datagram), including incomplete
-    /// ones: at least 64 KiB, default 64 MiB. A single payload may use up to half of it.
+    /// Size of the cache for large payloads, in bytes: at least 64 KiB, default 64 MiB. A payload is large if it does
+    /// not fit in a datagram. Incomplete downloads count towards the limit, and a single payload may use up to half of
+    /// it.
     ///
     /// At the limit, payloads that have not been requested recently are evicted. If no payload can be evicted,
-    /// downloads are deferred and the node's own large payloads are rejected. The node's own payloads are also rejected
-    /// once they use seven eighths of the limit. One download can always proceed, even if it exceeds the limit.
+    /// downloads are deferred and publishing a large payload fails. Publishing also fails once this node's own payloads
+    /// use seven eighths of the limit. One download can always proceed, even if it exceeds the limit.
     pub bulk_bytes: usize,
     /// Backpressure threshold: the application's messages are rejected as busy while more than this many bytes are
     /// queued for any one neighbour. Messages from other members are still forwarded. At least 16 KiB, default 1 MiB,
@@ -117,12 +119,14 @@ pub struct BroadcastConfig {
     /// messages are delivered without waiting for their predecessors.
     pub ordered_bytes: usize,
     /// Maximum number of origins (publishers) whose sequence numbers are tracked: at least 16, default 16 384. At the
-    /// limit, an origin with no cached messages is evicted. If there is none, messages from new origins are dropped and
-    /// counted, unless the origin is a cluster member.
+    /// limit, an origin with no cached messages is evicted. If there is no such origin, messages from a new origin are
+    /// dropped and counted, unless it is a cluster member.
     pub max_origins: usize,
-    /// Maximum number of topics that a node can subscribe to: 1 to 60, default 60. If the node and the members
-    /// downstream of it subscribe to more than 64 topics in total, including internal ones, its neighbours stop
-    /// filtering and send it everything.
+    /// Maximum number of topics that a node can subscribe to: 1 to 60, default 60.
+    ///
+    /// Neighbours filter the messages that they send to this node by topic. They stop filtering and send everything if
+    /// this node and the members that it forwards to subscribe to more than 64 topics in total, including internal
+    /// ones.
     pub max_topics: usize,
     /// The initial subscriptions, at most `max_topics`. The default, an empty list, subscribes to all topics. See
     /// [`crate::broadcast::BroadcastsMut::subscribe`].

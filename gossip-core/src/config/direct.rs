@@ -9,8 +9,8 @@ use super::{ConfigError, check, check_interval};
 pub struct DirectConfig {
     /// Whether direct messages are enabled. If not, the node neither sends nor acknowledges them.
     pub enabled: bool,
-    /// Delivery timeout for a message. The timer resets whenever an earlier message is delivered, and a frame (stream
-    /// packet) on a slow link gets up to twice as long. Default 5 s.
+    /// Delivery timeout for a message, default 5 s. The timer resets whenever an earlier message is delivered. For a
+    /// message sent as a frame (stream packet) over a slow link, the timeout is up to twice as long.
     ///
     /// A datagram is first retransmitted after the measured round-trip time, but no sooner than half of
     /// `membership.probe_timeout`. The delay then doubles each time, up to `membership.probe_interval`. A frame is
@@ -25,7 +25,8 @@ pub struct DirectConfig {
     /// datagram, or in one frame if both members have a stream lane.
     pub max_payload: usize,
     /// Maximum number of senders tracked for deduplication: at least 16, default 16 384. At the limit, a sender that
-    /// has been idle for twice `timeout` is evicted. If there is none, messages from new senders are rejected.
+    /// has been idle for twice `timeout` is evicted. If there is no such sender, messages from new senders are
+    /// rejected.
     pub max_senders: usize,
 }
 

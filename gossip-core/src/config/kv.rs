@@ -10,8 +10,8 @@ use super::{ConfigError, check, check_interval};
 pub struct KvConfig {
     /// Whether the key-value store is enabled. If not, the node neither stores nor forwards entries.
     pub enabled: bool,
-    /// Number of random members to which a new entry is pushed on first receipt: 1 to 16, default 3. It applies only if
-    /// broadcast is disabled or not in `tree` mode. Otherwise writes are sent as broadcast messages.
+    /// Number of random members to which a node pushes an entry when it first receives it: 1 to 16, default 3. It
+    /// applies only if broadcast is disabled or not in `tree` mode. Otherwise writes are sent as broadcast messages.
     pub fanout: usize,
     /// The batching interval for frequent writes. Infrequent writes are broadcast immediately. Default 10 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
@@ -24,13 +24,14 @@ pub struct KvConfig {
     /// returned. 0 to one day, default 500 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub max_clock_drift: Duration,
-    /// Minimum retention time for tombstones while the store has capacity, default 24 h. A tombstone is also kept until
-    /// all members have seen it. Deleted keys are never resurrected, but synchronising a member that missed a
-    /// garbage-collected tombstone takes more bandwidth.
+    /// Minimum time for which tombstones are kept, unless the store runs out of capacity. Default 24 h. A tombstone is
+    /// also kept until all members have seen it. Deleted keys are never resurrected, but synchronising a member that
+    /// missed a garbage-collected tombstone takes more bandwidth.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub tombstone_ttl: Duration,
-    /// Maximum size of a value in bytes: 64 to 1 048 576, default 65 536. For other CRDT types it is an approximate
-    /// limit on the key's state. Values that do not fit in a datagram are sent in parts.
+    /// Maximum size of a value in bytes: 64 to 1 048 576, default 65 536. For a key that holds a CRDT such as a set or
+    /// a map, it is an approximate limit on the size of the key's state. Values that do not fit in a datagram are sent
+    /// in parts.
     pub max_value: usize,
     /// Prefixes of the shared keys that a node with an empty store downloads first. You can list up to 16 prefixes of
     /// at most 64 bytes each. The default is none.
@@ -38,22 +39,24 @@ pub struct KvConfig {
     /// Maximum number of entries from all members, excluding tombstones: at least 16, default 1 048 576.
     ///
     /// At the limit, local writes to new keys fail with `Full`. Remote entries are dropped and counted, and are
-    /// requested again once there is capacity. Restoring a snapshot ignores the limit. Set reconciliation uses another
-    /// four bytes per entry, between 1 KiB and 32 KiB in total.
+    /// requested again once there is capacity. Restoring a snapshot ignores the limit.
+    ///
+    /// In addition to the entries, set reconciliation uses four bytes per entry, with a minimum of 1 KiB and a maximum
+    /// of 32 KiB.
     pub max_entries: usize,
     /// Number of writers that the store can track in addition to `membership.max_members`: at least 16, default 65 536.
     /// Each generation of a member is a separate writer and uses about 100 bytes.
     ///
-    /// At the limit, the first write of a new generation fails with `TooManyWriters`. A departed writer is retired once
-    /// no key holds its values. Each counter key may use up to `32 * max_writers` bytes for the contributions of
-    /// retired writers.
+    /// At the limit, the first write of a new generation fails with `TooManyWriters`. A writer that has departed is
+    /// retired once no key holds a value that it wrote. Each counter key may use up to `32 * max_writers` bytes for the
+    /// contributions of retired writers.
     pub max_writers: usize,
     /// Maximum number of local writes that can wait for acknowledgements: 1 to 65 536, default 256. Additional ones
     /// fail with `TooManyAwaited`. Each uses 24 bytes per live member.
     pub max_awaited: usize,
-    /// The largest cluster, in live members, in which every change to a member's value is replicated immediately, so
-    /// that [aggregates](crate::aggregate) are exact. Default 1000, and 0 disables exact aggregates. Larger clusters
-    /// use gossip averaging for changed values, which takes a minute or two to converge.
+    /// Maximum number of live members for which [aggregates](crate::aggregate) are exact. The default is 1000, and 0
+    /// disables exact aggregates. Up to this size, every change to a member's contribution is replicated immediately.
+    /// Larger clusters use gossip averaging for changed values, which takes a minute or two to converge.
     pub exact_aggregates: usize,
 }
 

@@ -14,9 +14,9 @@ pub struct MembershipConfig {
     /// SWIM's protocol period. The node pings one member per period. Default 1 s (SWIM §5).
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub probe_interval: Duration,
-    /// The initial ack timeout, used until a round-trip time has been measured. After that the timeout adapts as in RFC
-    /// 6298, from a quarter of this value up to several minutes on slow paths. At most half of `probe_interval`,
-    /// default 400 ms.
+    /// The initial ack timeout: at most half of `probe_interval`, default 400 ms. Once a round-trip time has been
+    /// measured, the timeout adapts as in RFC 6298. It can fall to a quarter of this value, or grow to several minutes
+    /// on slow paths.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub probe_timeout: Duration,
     /// Number of members asked to probe an unresponsive member indirectly: 0 to 16, default 3 (`k` in SWIM §3.1).
@@ -40,8 +40,8 @@ pub struct MembershipConfig {
     /// shorter than the response timeout. Default 4 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub reconnect_interval: Duration,
-    /// The retry interval for join requests to each contact. If no contact responds, it backs off to four times this
-    /// value. Default 300 ms.
+    /// The retry interval for join requests to each contact. If no contact responds, the interval backs off to four
+    /// times this value. Default 300 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub join_retry: Duration,
     /// How long to wait for a response before a join is reported as failed. The node keeps retrying in the background
@@ -57,8 +57,8 @@ pub struct MembershipConfig {
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub forget_after: Duration,
     /// Maximum size of the member table, including this node and members that are down or have left: 2 to 1 048 576,
-    /// default 16 384. At the limit, the member that failed or left longest ago is evicted. If there is none, new
-    /// members are ignored and counted. The limit also applies to the update queue.
+    /// default 16 384. At the limit, the member that failed or left longest ago is evicted. If all members are live,
+    /// new members are ignored and counted. The limit also applies to the update queue.
     pub max_members: usize,
     /// Maximum size of a member's metadata in bytes. The default, 512, is also the highest allowed value.
     pub max_metadata: usize,
@@ -77,20 +77,20 @@ pub struct SuspicionConfig {
     ///
     /// The effective timeout adapts to the member and the network:
     ///
-    /// - It doubles each time that the member refutes a suspicion, at most twice. Each refutation expires after ten
-    ///   minutes.
+    /// - It doubles each time that the member refutes a suspicion, up to four times the configured value. A refutation
+    ///   stops counting after ten minutes.
     /// - If acks take longer than `probe_timeout`, the difference is added, so failures are detected later on slow
     ///   paths.
-    /// - If more than half of all pings are lost, it grows up to threefold. The number of pings that must fail also
-    ///   grows with the square of the loss rate.
-    /// - A value below 2.5 s grows up to 2.5 s while responses are delayed by queueing.
+    /// - If more than half of all pings are lost, the timeout grows up to threefold. The number of pings that must fail
+    ///   also grows with the square of the loss rate.
+    /// - If you configure less than 2.5 s, the timeout can grow to 2.5 s while responses are delayed by queueing.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub patience: Duration,
     /// Number of observers per member: 1 to 8, default 5. Observers monitor the member's heartbeats and confirm its
     /// failure.
     pub observers: usize,
-    /// Number of observers that must confirm a failure: at most `observers`, default 3. If fewer are alive, all must
-    /// confirm.
+    /// Number of observers that must confirm a failure: at most `observers`, default 3. If fewer observers than this
+    /// are alive, all of them must confirm.
     pub confirmations: usize,
 }
 

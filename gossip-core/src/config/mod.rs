@@ -45,18 +45,19 @@ pub struct Config {
     pub cluster: String,
     /// Rate limit for outgoing traffic on both lanes, in bytes per second averaged over one second. `0` means no limit.
     ///
-    /// Probes, acks and suspicions have the highest priority, and nothing else is sent while the remaining allowance is
-    /// below half of this value. Next come membership updates, table digests, and then the other protocols. A full
-    /// queue drops its lowest-priority packets first. [`crate::Stats::pauses`] counts the delays, and
-    /// [`crate::Stats::dropped_intents`] the drops.
+    /// Probes, acks and suspicions have the highest priority, followed by membership updates, member table digests and
+    /// the other protocols. While less than half of one second's allowance remains, only packets of the highest
+    /// priority are sent. A full queue drops its lowest-priority packets first. [`crate::Stats::pauses`] counts the
+    /// delays, and [`crate::Stats::dropped_intents`] the drops.
     pub max_bytes_per_second: u64,
     /// Maximum number of events of each kind queued for [`crate::Node::poll_event`], at least 16. The kinds are member
     /// changes, key changes, broadcast messages, direct messages, message outcomes, and everything else. At the limit,
     /// new events of that kind are dropped, and [`crate::Event::Lagged`] reports how many.
     ///
-    /// An application that drains the queue at least every two seconds receives bursts without loss. Publishers of
-    /// broadcast messages are also subject to backpressure while the application keeps reading. In both cases the
-    /// events of one kind may exceed the limit, up to 16 times `broadcast.history_bytes`.
+    /// An application that drains the queue at least every two seconds receives bursts without loss. In addition, as
+    /// long as the application keeps reading, publishers of broadcast messages are slowed down to its pace. In both
+    /// cases, the queue may exceed this limit, and holds up to 16 times `broadcast.history_bytes` bytes of events of
+    /// one kind.
     pub max_events: usize,
     /// Packet sizes.
     pub transport: TransportConfig,
@@ -109,8 +110,8 @@ impl Default for Config {
 impl Config {
     /// Preset for members on one machine, with sub-millisecond round trips and almost no packet loss.
     ///
-    /// Use [`Config::lan`] for uplinks below 2 Mbit/s. A burst of traffic can saturate them for longer than this
-    /// preset's timeouts, so a live member may briefly be declared down.
+    /// If an uplink is slower than 2 Mbit/s, use [`Config::lan`] instead. A burst of traffic can saturate such a link
+    /// for longer than this preset's timeouts, so a live member may briefly be declared down.
     pub fn local() -> Self {
         Self {
             membership: MembershipConfig {

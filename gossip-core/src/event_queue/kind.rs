@@ -74,7 +74,7 @@ pub struct Loss {
 }
 
 impl Loss {
-    /// Creates a record of dropped events. If they are messages, their topics are treated as unknown.
+    /// Creates a record of dropped events. If they are broadcast messages, their topics are treated as unknown.
     pub fn new(kind: Kind, events: u64) -> Self {
         Self {
             kind,

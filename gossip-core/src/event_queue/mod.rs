@@ -20,8 +20,8 @@ use crate::unread::{Arrears, Unread};
 
 /// How long a queue may stay non-empty before its reader no longer counts as prompt (keeping up with events).
 const BURST_TIME: Duration = Duration::from_secs(2);
-/// The queue's capacity during a burst, as a multiple of `broadcast.history_bytes`, which bounds one publisher's flow
-/// control window.
+/// The queue's capacity during a burst, as a multiple of `broadcast.history_bytes`. That setting bounds one publisher's
+/// flow control window, so the queue can hold this many full windows.
 const MAX_WINDOWS: usize = 16;
 
 /// The limits of a queue.
@@ -69,8 +69,8 @@ struct Account {
     /// Whether the last entry of this kind is a loss marker (a placeholder for dropped events). If so, further drops
     /// are added to that marker.
     ends_in_loss: bool,
-    /// Whether the last event was dropped. Dropping continues until usage falls to half the limit, which produces a few
-    /// long gaps instead of many short ones.
+    /// Whether the most recent event of this kind was dropped. Dropping continues until usage falls to half the limit,
+    /// which produces a few long gaps instead of many short ones.
     is_shedding: bool,
 }
 
@@ -155,7 +155,7 @@ impl<P> EventQueue<P> {
         let has_room = self.has_room(Kind::Members, change_bytes::<P>());
         if let Some(Entry { event: Some(Event::Members(batch)), weight, .. }) = self.entries.back_mut() {
             if let Some(earlier) = batch.get_mut(place.0 as usize).filter(|earlier| earlier.id == event.id) {
-                // A metadata update must not hide that the member joined or departed.
+                // A metadata update must not replace an earlier change that reports that the member joined or departed.
                 let stays = event.change == MemberChange::Updated && earlier.change != MemberChange::Suspect;
                 let change = if stays { earlier.change } else { event.change };
                 *earlier = MemberEvent { change, ..event };

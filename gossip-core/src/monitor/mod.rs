@@ -1,8 +1,8 @@
 //! Monitors replication lag in the key-value store: which members are missing writes, and for how long.
 //!
 //! While there is write activity, probes carry the number of writes that their sender has seen. A member is lagging if
-//! it has seen fewer writes than another member had one probe interval earlier. It reports its own lag, and the other
-//! members gossip the report.
+//! its count is still lower than a count that another member reported one probe interval earlier. A lagging member
+//! reports its own lag, and the other members gossip the report.
 //!
 //! An unresponsive member cannot report, so the members that detect its failure report on its behalf. They assume that
 //! it is missing all writes since shortly before it went silent. Without writes or reports, monitoring sends nothing.
@@ -29,7 +29,7 @@ use crate::wire::{Writer, tag};
 
 /// Number of probe intervals after a change during which pings and acks carry this node's write count.
 const ACTIVE_INTERVALS: u32 = 3;
-/// Number of periodic lag checks that may run before this node sees the first sign of a member's failure.
+/// Number of periodic lag checks that may run between a member's failure and the first sign of it on this node.
 const DETECTION_CHECKS: usize = 3;
 /// Maximum number of entries in [`MonitorState::ahead`].
 const MAX_AHEAD: usize = 16;
@@ -41,9 +41,9 @@ pub(crate) struct MonitorState {
     seen: (u64, u64),
     /// This node's write count at each of the most recent checks, oldest first.
     former: [u64; DETECTION_CHECKS],
-    /// Number of writes that a member is assumed to have when it is found to be unresponsive. It advances only after
-    /// [`DETECTION_CHECKS`] checks without a sign of failure, because detecting every member behind a partition can
-    /// take much longer than that.
+    /// Number of writes that a member is assumed to have seen when it is found to be unresponsive. This value advances
+    /// only after [`DETECTION_CHECKS`] consecutive checks without a sign of failure. It stays frozen while failures are
+    /// being detected, because detecting every member behind a partition can take many more checks.
     replicated: u64,
     /// Number of consecutive checks without a sign of failure.
     healthy_checks: usize,
@@ -69,13 +69,13 @@ pub(crate) struct MonitorState {
 struct Silent {
     /// The earliest time at which this node may report the member as lagging.
     not_before: Instant,
-    /// Number of writes that the member is known to have seen.
+    /// Number of writes that the member is assumed to have seen.
     seen: u64,
     /// When this node first noticed a write that the member may be missing.
     lagging_since: Option<Instant>,
-    /// This node reports the member as lagging once the write count exceeds this value. `None` after it has done so.
-    /// Earlier writes do not trigger a report, because this node may be the isolated one, and would spread false
-    /// reports when the partition heals.
+    /// This node reports the member as lagging once its own write count exceeds this value, and then sets the field to
+    /// `None`. Earlier writes do not trigger a report, because this node may itself be isolated, and would then spread
+    /// false reports when the partition heals.
     report_above: Option<u64>,
 }
 
@@ -181,8 +181,8 @@ impl MonitorState {
         }
     }
 
-    /// Checks for lagging members once per probe interval, after new reports, and when this node starts to lag. It
-    /// needs no timer of its own.
+    /// Checks for lagging members once per probe interval, after new reports, and when this node starts to lag. The
+    /// caller polls this method, so the monitor needs no timer of its own.
     pub(crate) fn check_if_due<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, membership: &Membership<P>) {
         let interval = cx.config.membership.probe_interval;
         let is_behind = !self.has_diverged && self.own_lag(cx.now, interval).is_some();
@@ -255,7 +255,8 @@ impl MonitorState {
             stays
         });
         // Many members were unresponsive and some have returned, so this node may itself have been isolated. Delay
-        // reporting the rest, because they may already have the writes that this node is now receiving.
+        // reporting the members that are still unresponsive, because they may already have the writes that this node is
+        // now receiving.
         if self.silent.len() < count_before && 2 * count_before >= cx.table.live().len() {
             let not_before = cx.now + cx.config.membership.suspicion.patience;
             self.silent.values_mut().for_each(|silent| silent.not_before = not_before);

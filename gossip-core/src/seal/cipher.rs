@@ -1,7 +1,7 @@
 //! Encrypts and decrypts packets in place with AES-256-GCM-SIV (RFC 8452).
 //!
 //! If a nonce is reused, this cipher reveals only whether the two packets are equal. That matters because clones of a
-//! running machine do reuse nonces, and devices without a clock or disk may too.
+//! running machine do reuse nonces, and devices without a clock or disk may reuse them too.
 
 use core::fmt;
 
@@ -18,7 +18,8 @@ pub(crate) const HEADER: usize = 10;
 /// Length of the authentication tag at the end of a packet.
 pub(crate) const TAG: usize = 16;
 
-/// A 32-byte key, which is zeroised on drop. This mode needs only the encryption half of AES.
+/// A 32-byte key, which is zeroised on drop. GCM-SIV uses AES only in the encrypt direction, so `Aes256Enc` is
+/// sufficient.
 #[derive(Clone)]
 pub(crate) struct Key {
     id: KeyId,
@@ -31,7 +32,8 @@ pub(crate) struct Key {
 impl Key {
     pub(crate) fn new(bytes: &[u8; 32]) -> Self {
         let cipher = AesGcmSiv::new(bytes.into());
-        // The tag of an empty plaintext reveals nothing about the key.
+        // Derive the key's public id from the authentication tag of an empty plaintext, which reveals nothing about the
+        // key.
         let tag = cipher.encrypt_inout_detached(&Nonce::default(), b"gossip/1 key id", (&mut [][..]).into());
         let tag = tag.unwrap_or_default();
         Self {

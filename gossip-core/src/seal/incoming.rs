@@ -22,12 +22,12 @@ use crate::wire::{
 pub(crate) enum Proof {
     /// The packet is in plaintext, which the keyring allows.
     Unsealed,
-    /// A member addressed the packet to this node's generation, and it is not a replay.
+    /// The packet is not a replay, and a member addressed it to this generation of this node.
     Fresh,
     /// Like `Fresh`, and only the claimed sender could have produced the packet.
     #[cfg(feature = "identities")]
     Own,
-    /// The packet's claimed sender is not authenticated, so the node uses little more than its signed content.
+    /// The packet's claimed sender is not authenticated, so the node uses little more than the packet's signed content.
     ///
     /// Usually the sender has a key pair but the packet was encrypted with the cluster key, so any member could have
     /// produced it. This also applies to a sender that has yet to present a required signature or certificate.
@@ -38,7 +38,8 @@ pub(crate) enum Proof {
 }
 
 impl Proof {
-    /// Whether the sender addressed the packet to this node's generation, as far as a node without a key pair can tell.
+    /// Whether the packet is addressed to this node's generation and is not a replay. This holds for `Fresh` and `Own`.
+    /// Only `Own` also proves which member sent the packet.
     pub(crate) fn is_fresh(self) -> bool {
         #[cfg(feature = "identities")]
         if self == Self::Own {
@@ -71,7 +72,7 @@ impl From<DecodeError> for Dropped {
     }
 }
 
-/// The sequence number of a packet whose sender is not in the member table yet.
+/// The sender and sequence number of a packet whose sender is not in the member table yet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PendingSender {
     sender: Name,
@@ -330,8 +331,8 @@ impl<P: Peer> Seal<P> {
         Ok((Proof::Fresh, start))
     }
 
-    /// Handles a packet that no key decrypts. Unknown senders get no response. A known member gets one, because it may
-    /// have a different keyring, or may not know that this node has restarted.
+    /// Handles a packet that no key decrypts. The node responds only if the packet came from a known member's address,
+    /// because that member may have a different keyring, or may not know that this node has restarted.
     fn unopened(&mut self, seal_cx: &SealContext<'_, P>, mark: u8) -> Dropped {
         let due = self.answered.is_none_or(|at| seal_cx.now.since(at) >= RESPONSE_INTERVAL);
         let asks = due && seal_cx.table.find_addr(seal_cx.peer).is_some_and(|row| row != ME);
@@ -377,8 +378,8 @@ impl<P: Peer> Seal<P> {
             .record(UnknownPeer { addr: seal_cx.peer.clone(), name, line, fresh, heard: seal_cx.now }, is_settled);
     }
 
-    /// Handles the `KEY`, `SEEN` and `PAIR` sections, which tell this node what a member will accept. Malformed
-    /// sections are ignored.
+    /// Handles the `KEY`, `SEEN` and `PAIR` sections, which tell this node which key and which sequence numbers the
+    /// sender will accept. Malformed sections are ignored.
     pub(crate) fn handle(&mut self, table: &Table<P>, from: &Source<'_, P>, proof: Proof, tag: u8, body: &[u8]) {
         let row = from.row.filter(|row| *row != ME && proof != Proof::MaybeReplayed);
         match (tag, body) {

@@ -24,9 +24,11 @@ const UNSEALED: &str = "unsealed";
 /// ```
 ///
 /// A node accepts packets that match any line, and sends to each member using the topmost line that the member is known
-/// to have. Every key rotation therefore has the same two steps, and in each you can update the members in any order:
-/// add the new line at the top everywhere, then remove the old line everywhere. Because `unsealed` counts as a line,
-/// the same steps enable or disable encryption in a running cluster.
+/// to have.
+///
+/// To rotate a key, first add the new line at the top on all members, and then remove the old line from all members.
+/// Within each step, you can update the members in any order. Because `unsealed` counts as a line, the same steps
+/// enable or disable encryption in a running cluster.
 ///
 /// Extra whitespace, empty lines and text after `#` are ignored. The `Debug` output shows only key ids. The keys are
 /// zeroised on drop.
@@ -88,7 +90,7 @@ impl Keyring {
     /// Parses a keyring file.
     ///
     /// # Errors
-    /// Returns an error that gives the line and the problem. It never contains a key.
+    /// Returns an error that gives the line and the problem. The error never contains a key.
     pub fn parse(text: &str) -> Result<Self, KeyringError> {
         let mut keyring = Self { lines: Vec::with_capacity(MAX_LINES) };
         for (number, line) in (1..).zip(text.lines()) {

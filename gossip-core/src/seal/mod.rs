@@ -3,8 +3,8 @@
 //!
 //! Each packet is addressed to one generation (process lifetime) of one member and carries a sequence number, so it
 //! cannot be replayed to that member, even after a restart, or to anyone else. The exception is a request to a node
-//! that may have restarted, which is unaddressed: it gets a response, but changes no state. The scheme needs no random
-//! numbers, sessions or persistent state.
+//! that may have restarted. Such a request is not addressed to any generation, so the receiver responds to it but
+//! changes no state. The scheme needs no random numbers, sessions or persistent state.
 //!
 //! ```text
 //! keyring   the key file
@@ -63,8 +63,8 @@ use crate::wire::ClusterKey;
 const OVERHEAD: usize = 5 + 5 + TAG + 3;
 /// How long packets addressed to this node's previous generation are still accepted.
 const OLD_GENERATION_GRACE: Duration = Duration::from_secs(60);
-/// Minimum interval between responses to undecryptable packets. It also limits how often a member's packets with stale
-/// sequence numbers are decrypted to check whether they are authentic.
+/// Minimum interval between responses to undecryptable packets. The same interval limits how often this node decrypts a
+/// member's packet with a stale sequence number to check whether it is authentic.
 const RESPONSE_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between reports of an unknown key.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
@@ -83,7 +83,7 @@ pub(crate) struct Seal<P> {
     #[cfg(feature = "identities")]
     pair_keys: pair_key::PairKeys,
     unknown_peers: UnknownPeers<P>,
-    /// The packet currently being handled, if its sender is not in the member table yet.
+    /// The sender and sequence number of the packet being handled, if that sender is not in the member table yet.
     pending_sender: Option<PendingSender>,
     /// Number of requests sent to nodes whose keyring is unknown. Successive requests try each keyring entry in turn.
     turns: usize,
@@ -222,8 +222,9 @@ impl Pairs {
 
     /// Makes the sequence numbers for new peers start above `number`.
     ///
-    /// The start is capped, because a new receiver expects the upper 32 bits to be 0. Without the cap, one member could
-    /// cut this node off from the others by inflating this node's outgoing sequence numbers.
+    /// The starting value is capped, because a new receiver assumes that the upper 32 bits of a sequence number are 0.
+    /// Without the cap, one member could cut this node off from the others by inflating this node's outgoing sequence
+    /// numbers.
     fn begin_after(&mut self, number: u64) {
         self.sent = self.sent.max(number.min(1 << 30));
     }
@@ -252,7 +253,8 @@ struct UnknownPeer<P> {
     name: Option<Name>,
     /// The byte that identifies the keyring entry that the sender used, so that responses can use the same entry.
     line: u8,
-    /// Whether the sender's last packet was addressed to this node, and no request has been sent to the sender since.
+    /// Whether the sender's last packet was addressed to this node, and no liveness probe has been sent to the sender
+    /// since.
     fresh: bool,
     /// When the sender's last packet arrived.
     heard: Instant,
@@ -275,8 +277,8 @@ impl<P: Peer> UnknownPeers<P> {
     /// member there, or has left.
     fn record(&mut self, peer: UnknownPeer<P>, is_settled: impl Fn(&Name) -> bool) {
         if let Some(known) = self.find(&peer.addr) {
-            // A replayed request must not displace the node that is really at this address, but a node that has gone
-            // silent may have been replaced.
+            // A packet that may be a replay must not displace the node that is really at this address. It may replace
+            // the entry once that node has gone silent, because another node may have taken over the address.
             let is_there = known.fresh && peer.heard.since(known.heard) < RESPONSE_INTERVAL;
             if peer.fresh || !is_there || known.name.as_ref().is_some_and(is_settled) {
                 *known = peer;

@@ -18,7 +18,8 @@ pub(crate) enum SealClass {
     ResponseOrVerifiable,
     /// Information that the receiver accepts only from an authenticated sender.
     NeedsTrustedSender,
-    /// A response to a join request, which may come from another generation of the member at that address.
+    /// A response to a join request. The requester may be a different generation from the member that is listed at its
+    /// address.
     JoinResponse,
     /// A request for a sender's full identity.
     IdentityRequest,
@@ -92,7 +93,7 @@ impl SealPlan {
             packet.bytes(&[tag::PAIR, 0])?;
         }
         if let Some(seen) = self.seen {
-            // The `SEEN` section is optional, so add it only if two bytes remain for the packet's other section.
+            // The `SEEN` section is optional, so add it only if its ten bytes leave two for the packet's other section.
             if packet.room() >= 12 {
                 packet.bytes(&[tag::SEEN, 8])?;
                 packet.u64(seen)?;
@@ -200,8 +201,9 @@ impl<P: Peer> Seal<P> {
         else {
             return;
         };
-        // A packet with a full identity includes the upper half of the sequence number. Otherwise, the receiver infers
-        // it from earlier packets.
+        // A packet with a full identity carries the upper half of the sequence number in its ciphertext. For other
+        // addressed packets, the receiver infers the upper half from earlier packets, so it is authenticated as
+        // associated data.
         let follows = header[0] & FLAG_FULL == 0 && plan.to.is_some();
         let high = if follows { (plan.number >> 32) as u32 } else { 0 };
         let binding = Binding::new(self.label, *header, high, lane, plan.to.as_ref());

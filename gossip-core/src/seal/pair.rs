@@ -19,8 +19,9 @@ const MAX_UNANSWERED_PINGS: u8 = 2;
 /// The sequence numbers received from one generation of a member.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReplayWindow {
-    /// The highest sequence number of a datagram, and a bitmap of the 128 numbers up to it.
+    /// The highest sequence number received in a datagram.
     datagram: u64,
+    /// A bitmap that records which of the 128 numbers up to and including `datagram` have been received.
     window: [u64; 2],
     /// The highest sequence number of a stream frame. Streams preserve order, so frames need no window.
     frame: u64,
@@ -57,7 +58,8 @@ impl ReplayWindow {
         self.datagram = self.datagram.max(number);
     }
 
-    /// Returns the window as one integer. It is stored as two halves to lower the alignment.
+    /// Returns the window as one integer. It is stored as two `u64`s, because a `u128` would increase the struct's
+    /// alignment.
     fn bits(&self) -> u128 {
         u128::from(self.window[0]) << 64 | u128::from(self.window[1])
     }
@@ -109,7 +111,8 @@ pub(super) struct Pair {
 const _: () = assert!(size_of::<Pair>() <= 72);
 
 impl Pair {
-    /// Decides whether the next packet uses the pairwise key. Unanswered pings are retried with the cluster key.
+    /// Decides whether the next packet uses the pairwise key. After `MAX_UNANSWERED_PINGS` unanswered pings, further
+    /// pings use the cluster key.
     #[cfg(feature = "identities")]
     pub(super) fn uses_pairwise_key(&mut self, class: SealClass) -> bool {
         let ping = class == SealClass::LivenessQuery;
@@ -134,8 +137,8 @@ impl Pair {
             .any(|epoch| opens(epoch, self.of(epoch).expand(low)))
     }
 
-    /// Creates the state for a new generation of a member. Sequence numbers continue after `sent`, so that none is
-    /// reused between two generations, even if this node has forgotten the member in the meantime.
+    /// Creates the state for a new generation of a member. Outgoing sequence numbers continue after `sent`, so that no
+    /// number is sent twice to the same generation, even if this node has forgotten the member in the meantime.
     pub(super) fn new(peer: u32, sent: u64) -> Self {
         Self { peer, sent, ..Self::default() }
     }
@@ -170,8 +173,8 @@ impl Pair {
         self.sent = self.sent.max(received.min(self.sent.saturating_add(MAX_JUMP)));
     }
 
-    /// Accepts a packet, given the lower half of its sequence number. `opens` tries to decrypt it for a generation of
-    /// this node and a full sequence number, and is not called for stale packets.
+    /// Accepts a packet, given the lower half of its sequence number. The callback `opens` tries to decrypt the packet,
+    /// given an epoch of this node and a full sequence number. It is not called for stale packets.
     pub(super) fn accept(
         &mut self,
         lane: Lane,

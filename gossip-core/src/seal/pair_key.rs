@@ -19,12 +19,14 @@ use crate::peer::Peer;
 pub(super) struct PairKeys(Vec<Option<Box<PairKey>>>);
 
 struct PairKey {
-    /// The member's public key, and the X25519 secret shared with it. The secret is cached because it is expensive to
-    /// compute, and anyone can force a new key derivation by sending packets that alternate between keyring entries.
+    /// The member's public key.
     with: [u8; 32],
+    /// The X25519 secret shared with the member. It is cached because it is expensive to compute, and anyone can force
+    /// a new key derivation by sending packets that alternate between keyring entries.
     shared: Zeroizing<[u8; 32]>,
-    /// The pairwise key, and the keyring entry that it is derived from.
+    /// The pairwise key.
     bytes: Zeroizing<[u8; 32]>,
+    /// The byte that identifies the keyring entry from which the pairwise key is derived.
     line: u8,
 }
 

@@ -15,15 +15,16 @@ pub(super) const WORD: &str = "pass";
 
 impl KeyPair {
     /// Issues a certificate that admits a member to the cluster with this label. Append the returned line to the
-    /// member's key pair file. Members accept it if their members file has an `admit` line with the id of this key
-    /// pair.
+    /// member's key pair file. A node accepts the certificate if its members file has an `admit` line with the id of
+    /// this key pair.
     pub fn admit(&self, cluster: &str, member: NodeId) -> String {
         let Signature { by, bytes } = self.sign(&message(&ClusterKey::new(cluster), member));
         let parts = [bytes.first_chunk(), bytes.last_chunk(), Some(&by)];
         parts.into_iter().flatten().fold(format!("{WORD} "), write_secret)
     }
 
-    /// Returns the id of the claimed issuer of this member's certificate. Use [`Self::is_admitted`] to verify it.
+    /// Returns the id of the issuer that this member's certificate names, without verifying the certificate. Use
+    /// [`Self::is_admitted`] to verify it.
     pub fn admitted_by(&self) -> Option<NodeId> {
         self.pass.map(|pass| id_of(&pass.by))
     }

@@ -43,7 +43,7 @@ impl KeyEntry {
 }
 
 /// A change to one key.
-// Exhaustive: a key either exists or does not.
+// This enum is deliberately exhaustive, because a key either exists or does not.
 #[derive(Clone, Debug, PartialEq)]
 pub enum KeyUpdate {
     /// The key was created or updated.

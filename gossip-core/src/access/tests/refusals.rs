@@ -19,7 +19,8 @@ fn respond(to: &mut Member, from: u64, answer: Answer) -> Option<Effect> {
     to.handle_packet(&PacketContext { now: NOW, unix_ms: TODAY, from: &from, lane: Lane::Datagram }, &mut packet)
 }
 
-/// Returns two members: one with the latest access list, and an expelled one whose key request the first has refused.
+/// Returns a member with the latest access list, and an expelled member that is suspended because its key request was
+/// refused.
 fn cluster_and_suspended() -> (Member, Member) {
     let mut a = running("a", &founding());
     let mut x = running("x", &founding());

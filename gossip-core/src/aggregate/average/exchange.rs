@@ -1,9 +1,9 @@
 //! Pairwise averaging that tolerates lost, duplicated and delayed messages.
 //!
-//! The requester sends its estimate. The responder transfers half of the difference, and replies with the cumulative
-//! total (the *flow*) that it has transferred to this requester. The requester applies whatever it has not applied yet,
-//! so the next response makes up for a lost one and duplicates have no effect. This is Flow Updating (Jesus, Baquero
-//! and Almeida, 2009) with a single writer per flow.
+//! The requester sends its estimate. The responder transfers half of the difference between the two estimates, and
+//! replies with the cumulative total (the *flow*) that it has transferred to this requester. The requester applies only
+//! the part of that total that it has not applied yet, so the next response makes up for a lost one and duplicates have
+//! no effect. This is Flow Updating (Jesus, Baquero and Almeida, 2009) with a single writer per flow.
 
 use gossip_collections::BTreeMap;
 
@@ -92,7 +92,7 @@ impl Exchange {
         self.gaps = [self.gaps[1], 2.0 * gap(&before, &self.estimate)];
     }
 
-    /// Reverts the exchanges with members that are no longer live.
+    /// Undoes the transfers to and from members that are no longer live.
     pub(crate) fn keep(&mut self, is_live: impl Fn(NodeId) -> bool) {
         let Self { estimate, sent, received, .. } = self;
         for (flows, factor) in [(sent, 1.0), (received, -1.0)] {
@@ -107,7 +107,8 @@ impl Exchange {
     }
 }
 
-/// Returns the difference between two means relative to the root mean square, or infinity if either side has no values.
+/// Returns the difference between the means of two summaries, divided by the larger of their root mean squares. Returns
+/// infinity if either summary has no values.
 fn gap(ours: &Sums, theirs: &Sums) -> f64 {
     let difference = (ours.mean() - theirs.mean()).abs();
     let scale = ours.root_mean_square().max(theirs.root_mean_square());

@@ -18,7 +18,8 @@ pub struct Extremes {
     pub lowest: f64,
     /// The highest values in descending order, each with the member that contributed it.
     pub top: Vec<(f64, NodeId)>,
-    /// The lowest hashes of all numbers, ascending.
+    /// The smallest hashes of the contributed numbers, in ascending order. They are used to estimate the distinct
+    /// count.
     pub hashes: Vec<u32>,
     /// Unix time in milliseconds at which the oldest number was contributed.
     pub since: u64,

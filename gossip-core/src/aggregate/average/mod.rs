@@ -2,8 +2,8 @@
 //!
 //! The key-value store records which members contribute, but its values may be stale. Members average their current
 //! values pairwise, in wall-clock *periods* of [`ROUNDS`] probe intervals. Each member starts a period with its own
-//! value and converges on the common average, which serves queries during the next period. If the store is up to date,
-//! no averaging takes place and nothing is sent.
+//! value and converges on the common average. That result is used to answer queries during the next period. If the
+//! store is up to date, no averaging takes place and nothing is sent.
 
 mod exchange;
 mod extremes;
@@ -45,7 +45,7 @@ const MAX_RUNS: usize = 16;
 /// The memory budget charged for each aggregate that is being averaged, in units of `Budget::rows`. An aggregate is
 /// expensive because it stores sums for each peer that it has been averaged with.
 const ROWS_PER_RUN: usize = 256;
-/// Maximum number of queued packets. Dropped requests are retried.
+/// Maximum number of queued packets. A request that is dropped at this limit is retried later.
 const MAX_INTENTS: usize = 512;
 
 /// A packet that is queued for sending. It is encoded only when the driver polls for it.
@@ -150,8 +150,8 @@ impl<P: Peer> Averages<P> {
     /// Starts a period or round if one is due. Returns the name and value of each deferred contribution that the caller
     /// should now write to the store.
     ///
-    /// The list is empty unless this node is randomly selected at the start of a period. On average,
-    /// `kv.exact_aggregates` members are selected in each period.
+    /// At the start of each period, every member decides at random whether to write its deferred contributions, so that
+    /// `kv.exact_aggregates` members do so on average. At all other times, the list is empty.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>) -> Vec<(String, f64)> {
         let interval = cx.config.membership.probe_interval;
         let period = cx.unix_ms() / (interval.as_millis().max(1) as u64 * ROUNDS);
@@ -186,7 +186,8 @@ impl<P: Peer> Averages<P> {
                 }
             }
         }
-        // Skip the first period after startup, in which other members may still count this node's previous generation.
+        // Skip the first period after startup, because other members may still be counting this node's previous
+        // generation.
         if is_next {
             let names: Vec<String> = self.results.keys().chain(self.deferred.keys()).cloned().collect();
             names.into_iter().for_each(|name| self.start(cx, kv, name));
@@ -224,8 +225,9 @@ impl<P: Peer> Averages<P> {
 
     /// Sends an averaging request for each aggregate.
     ///
-    /// In the first half of a round, the request goes to a random peer, unless the previous peer has not responded. The
-    /// second half retries unresponsive peers, because they may already have applied their side of the exchange.
+    /// If the last request is still unanswered, it is repeated, for up to `MAX_ATTEMPTS` attempts in total. Otherwise,
+    /// the request goes to a random peer in the first half of a round, and to a previously unresponsive peer in the
+    /// second half. Unresponsive peers are retried because they may already have applied their side of the exchange.
     fn ask(&mut self, cx: &mut Cx<'_, P>) {
         for (name, run) in &mut self.runs {
             let is_live = |id| cx.table.find(id).is_some_and(|row| cx.table.row(row).status.is_live());

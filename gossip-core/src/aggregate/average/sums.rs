@@ -15,7 +15,7 @@ const IGNORED_BITS: u32 = 48;
 pub struct Sums {
     /// Count, sum, and sum of squares.
     pub totals: [f64; 3],
-    /// Buckets with their counts, ascending.
+    /// The histogram, as pairs of a bucket index and a count, sorted by index.
     pub buckets: Vec<(i16, f64)>,
     /// The number of times that neighbouring buckets have been merged.
     pub merges: u8,
