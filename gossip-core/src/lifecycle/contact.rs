@@ -43,7 +43,8 @@ pub(super) struct Address<P> {
     pub(super) addr: P,
     /// Whether a join has been started through this address.
     is_joined: bool,
-    /// Since when no live member has been using this address, or `None` if one is. Copied from the address book.
+    /// The time since which no live member has had this address, or `None` if one has it now. Copied from the address
+    /// book.
     pub(super) missing_since: Option<Instant>,
 }
 
@@ -90,8 +91,9 @@ impl<P: Peer> Contact<P> {
 
     /// Applies the result of a lookup and joins through new addresses. Returns the addresses that were removed.
     ///
-    /// A name that once pointed to this cluster may later point to a different one. A new address is therefore only
-    /// used as a contact if this lookup or the next one shows that the name still resolves to a member of this cluster.
+    /// A name that once pointed to this cluster may later point to a different one. The node therefore joins through a
+    /// new address only if this lookup or the next shows that the name still resolves to a member of this cluster. This
+    /// check is skipped if the node is alone, or has never found a member through the name.
     pub(super) fn update_addresses(&mut self, node: &mut Node<P>, now: Instant, mut found: Vec<P>) -> Vec<P> {
         let (membership, mut cx) = node.membership_mut(now);
         let names_this_cluster = found.is_empty() || found.iter().any(|addr| cx.table.find_addr(addr).is_some());

@@ -21,7 +21,8 @@ use crate::time::Instant;
 /// A member that started at least this many milliseconds before this node is assumed to belong to the existing cluster,
 /// so finding one counts as a response from a contact.
 const SENIOR_MS: u64 = 10_000;
-/// How long to wait for a name's remaining addresses, which may be stale or in another address family.
+/// How long to wait for responses from the other addresses of a contact that has several. They may never respond,
+/// because they may be stale or in another address family.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(8);
 /// The time that the committee's voters need to find a restarted contact, in multiples of `membership.join_retry`.
 const REDISCOVERY_RETRIES: u32 = 6;
@@ -104,7 +105,7 @@ impl<P: Peer> ContactCheck<P> {
         self.check_at
     }
 
-    /// When the node gets its first peer, records whether any contact has responded so far. No keys are copied here,
+    /// Records whether any contact had responded by the time the node got its first peer. No keys are copied here,
     /// because the initial sync does that.
     pub(super) fn begin(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
         if !self.has_begun() {
@@ -164,8 +165,8 @@ impl<P: Peer> ContactCheck<P> {
         oldest(node).into_iter().chain(others.map(|member| member.id)).take(MAX_SOURCES).collect()
     }
 
-    /// Tries to learn this node's public address from a join response. Behind NAT, the unresponsive contact may be this
-    /// node itself.
+    /// Tries to learn this node's public address from a join response. If this node is behind NAT, an unresponsive
+    /// contact may turn out to be its own public address.
     fn discover_public_address(&self, node: &mut Node<P>, now: Instant) {
         let is_due = self.check_at <= Some(now) && self.time_with_peers(now) < ADDRESS_TIMEOUT;
         if !is_due || !self.is_stranded() {

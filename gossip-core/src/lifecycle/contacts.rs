@@ -14,8 +14,9 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::{Instant, earliest};
 
-/// Initial and maximum backoff before names are resolved again.
+/// Initial backoff before names are resolved again.
 const MIN_LOOKUP_BACKOFF: Duration = Duration::from_millis(500);
+/// Maximum backoff before names are resolved again.
 const MAX_LOOKUP_BACKOFF: Duration = Duration::from_secs(30);
 
 /// The contacts (seed nodes) of a node. Each configured contact is retried whenever it is not a member.
@@ -167,7 +168,8 @@ impl<P: Peer> Contacts<P> {
     pub fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         let (membership, cx) = node.membership_mut(now);
         // A committee voter retries its contacts urgently, so that they do not bootstrap a second committee. That is
-        // unnecessary if this node is itself a contact, because the others then wait for it to respond.
+        // unnecessary if this node is itself a contact, because the other contacts do not bootstrap until it has
+        // responded.
         let are_all_elsewhere = self.contacts.iter().all(|contact| !contact.is_own());
         membership.address_book.set_urgent(&cx, self.has_seat && are_all_elsewhere);
         self.removed_at = None;

@@ -28,7 +28,8 @@ const MAX_JOINING_SOURCES: usize = 16;
 /// How long to wait for unresponsive contacts and former members, in multiples of `membership.join_retry`.
 const CONTACT_RETRIES: u32 = 3;
 /// How long to wait for missing members and metadata without progress, in multiples of `membership.join_retry`. To
-/// allow for slow networks, twice the time taken so far is added, up to `membership.join_timeout`.
+/// allow for slow networks, the wait is extended by twice the time that the member list has taken so far. The extension
+/// is at most `membership.join_timeout`.
 const MEMBER_LIST_RETRIES: u32 = 8;
 
 #[derive(Debug)]
@@ -37,7 +38,7 @@ pub(super) struct InitialSync {
     /// Whether the restored state shows that the node has had peers.
     had_peers: bool,
     has_fixed_address: bool,
-    /// How long a node waits for other members to find it if its only contact is itself.
+    /// How long a node whose only contact is itself waits for other members to find it.
     pub(super) sole_contact_wait: Duration,
     /// Whether the application has joined through an address that is not among the contacts.
     pub(super) awaits_join: bool,
@@ -71,8 +72,9 @@ struct Copying {
 #[derive(Clone, Copy, Debug)]
 struct Listing {
     began: Instant,
-    /// The highest number of members with metadata so far. `grown_at` is when it was reached.
+    /// The highest number of members with metadata so far.
     complete: usize,
+    /// When `complete` last increased.
     grown_at: Instant,
 }
 
@@ -82,8 +84,9 @@ struct Source {
     id: NodeId,
     answered_at: Instant,
     is_copied: bool,
-    /// The highest number of keys in this node's store so far. `grown_at` is when it was reached.
+    /// The highest number of keys in this node's store so far.
     keys: usize,
+    /// When `keys` last increased.
     grown_at: Instant,
 }
 
@@ -214,8 +217,8 @@ impl Listing {
 }
 
 impl Copying {
-    /// Syncs with the member that is most likely to have the cluster's keys. Returns whether this node has all of that
-    /// member's keys or, if every candidate is still joining, the keys of all of them.
+    /// Syncs with the member that is most likely to have the cluster's keys, and returns whether this node has all of
+    /// that member's keys. If every candidate is still joining, this node needs the keys of all candidates instead.
     fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         let Some(id) = self.choose_source(node) else {
             let has_keys = !self.joining.is_empty() && now >= self.began + rediscovery_time(node);
@@ -286,7 +289,7 @@ pub(super) fn is_full<P: Peer>(node: &Node<P>) -> bool {
     node.lacks_memory_for_keys() || node.kv().len() + node.kv().deleted_counters() >= node.config().kv.max_entries
 }
 
-/// Returns how long before this node a member started, in milliseconds, based on their generations.
+/// Returns how many milliseconds earlier than this node a member started, judging by their generations.
 pub(super) fn head_start_ms<P: Peer>(node: &Node<P>, id: NodeId) -> u64 {
     let member = node.members().get(id).filter(|member| member.status.is_live());
     member.map_or(0, |member| node.identity().generation.saturating_sub(member.generation))

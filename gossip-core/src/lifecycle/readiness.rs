@@ -8,11 +8,12 @@ use crate::node::Node;
 use crate::peer::Peer;
 use crate::time::{Instant, earliest};
 
-/// Fetches the cluster's members and keys, and reports when it has them. A later partition does not affect readiness.
+/// Fetches the cluster's members and keys, and reports when the node has them. A later partition does not affect
+/// readiness.
 ///
 /// A node with no contact other than itself becomes a cluster of one, after a short delay that lets former peers find
-/// it. A node whose contacts are all unresponsive is not ready while it is alone. If only other new nodes have found
-/// it, it waits up to `membership.join_timeout` for a contact.
+/// it. A node whose contacts are all unresponsive is not ready while it is alone. If its only peers are other new
+/// nodes, it waits up to `membership.join_timeout` for a contact to respond.
 #[derive(Debug)]
 pub struct Readiness<P> {
     initial_sync: InitialSync,
@@ -27,8 +28,8 @@ impl<P: Peer> Readiness<P> {
         let mut readiness = Self::for_member(node, true, now);
         let config = &node.config().membership;
         readiness.contact_check.contact_timeout = config.join_timeout;
-        // Other members do not notice a quick restart. Allow time for one of them to reach this node with a regular
-        // probe, and then to sync the member list.
+        // Other members do not notice a quick restart, so they make no special effort to find this node again. Allow
+        // time for one of them to reach it with a regular probe, and then to sync the member list.
         readiness.initial_sync.sole_contact_wait = (config.probe_interval + config.effective_sync_interval()) * 2;
         readiness
     }
@@ -73,8 +74,8 @@ impl<P: Peer> Readiness<P> {
 #[doc(hidden)]
 impl<P: Peer> Readiness<P> {
     /// Starts tracking readiness for a member that may bootstrap a committee. Such a member keeps waiting for its
-    /// contacts even if other new nodes find it. Pass false for `is_fixed` if the member has no fixed address: others
-    /// then cannot discover it, so it does not wait for them to.
+    /// contacts even if other new nodes find it. Pass `false` for `is_fixed` if the member has no fixed address. Other
+    /// nodes cannot find it in that case, so it does not wait to be found.
     pub fn for_member(node: &Node<P>, is_fixed: bool, now: Instant) -> Self {
         Self {
             initial_sync: InitialSync::new(node, is_fixed, now),

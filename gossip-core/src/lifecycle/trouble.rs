@@ -31,8 +31,8 @@ pub enum ContactFault {
     Unresolved(String),
     /// The contact has not responded.
     Silent,
-    /// The contact has not responded, and this node encrypts its packets. A contact with a different keyring drops them
-    /// silently.
+    /// The contact has not responded, and this node encrypts its packets. The contact may have a different keyring, in
+    /// which case it silently drops those packets.
     SilentSealed,
     /// The contact encrypts its packets with a key that this node does not have.
     ForeignKey,

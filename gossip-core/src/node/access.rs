@@ -22,11 +22,12 @@ use crate::time::Instant;
 
 /// Number of random members to notify of a new key.
 const FANOUT: usize = 4;
-/// Maximum number of pings per call of [`Node::members_without_key`].
+/// Maximum number of pings that one call to [`Node::members_without_key`] sends.
 const MAX_PINGS: usize = 32;
 /// How often the node checks that its card (member certificate) is published. A node without a usable cluster key
 /// requests one at the same interval.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
+/// The age at which the node publishes its card again, which restarts the card's TTL.
 const CARD_RENEWAL: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Debug)]
@@ -54,8 +55,8 @@ impl<P: Peer> Node<P> {
     /// If the program stores [`Node::saved_access`], pass the latest bytes as `saved`. **On the first start, pass empty
     /// bytes rather than `None`**, for example by borrowing from `Some(fs::read(path).unwrap_or_default())`.
     ///
-    /// `None` declares that the node never stores its state. Such a node can rejoin without a valid invite after an
-    /// absence of at most 2 days, instead of 90.
+    /// `None` declares that the node never stores its state. Such a node can rejoin without a valid invite only if it
+    /// has been absent for at most 2 days. For a node that stores its state, the limit is 90 days.
     ///
     /// The node derives its secrets from its seed, which must therefore be secret and never reused.
     ///
@@ -83,8 +84,8 @@ impl<P: Peer> Node<P> {
     /// Returns the state to persist after each [`Event::Access`], or `None` if there is nothing to store yet. The bytes
     /// contain the cluster key, so keep them secret.
     ///
-    /// Pass them to [`Node::set_access`] after a restart. On the first start, pass `Some(Vec::new())` in their place,
-    /// as `Some(fs::read(path).unwrap_or_default())` does. Passing `None` means that the node has no storage at all.
+    /// Pass them to [`Node::set_access`] after a restart. On the first start, pass empty bytes instead, as
+    /// `Some(fs::read(path).unwrap_or_default())` does. Passing `None` means that the node has no storage at all.
     pub fn saved_access(&self) -> Option<Zeroizing<Vec<u8>>> {
         self.access.as_ref()?.state.save()
     }
@@ -194,8 +195,8 @@ impl<P: Peer> Node<P> {
         Some(effect.map(drop).ok_or(PacketError::Unopened))
     }
 
-    /// Follows a join request or ping with a request for the cluster key, unless the target is known to be alive. A
-    /// target that uses another key cannot decrypt the join request or ping.
+    /// Sends a request for the cluster key after a join request or ping, unless the target is known to be alive. The
+    /// target may use another key, in which case it cannot decrypt the join request or ping.
     pub(super) fn ask_if_silent(&mut self, target: &Target<P>, next_hop: &P, lane: Lane) {
         let Some(access) = &mut self.access else { return };
         let table = &self.shared.table;
@@ -224,7 +225,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Lets expelled members discover their expulsion immediately instead of at their next probe. This node sends each
-    /// a key request, which prompts that member to request the new key. The member is refused, and suspends itself.
+    /// of them a key request, which prompts the member to request the new key in return. That request is refused, and
+    /// the member suspends itself.
     fn notify_expelled(&mut self) {
         let table = &self.shared.table;
         let rows = self.expelled().iter().filter_map(|member| table.find(member.id));

@@ -19,8 +19,8 @@ pub(super) enum Trust {
     SharedKey,
     /// The sender's address or identity is in the member table, or this node is joining the cluster through the sender.
     Recognized,
-    /// The sender is `Recognized`. If key pairs are required, it is also in the member table, which means that its
-    /// signature has been verified.
+    /// The sender is `Recognized`. If key pairs are required, the sender must also be in the member table, which means
+    /// that its signature has been verified.
     Admitted,
     /// The sender is `Admitted` and the packet came from a member's address. A response may then be longer than the
     /// request, because it cannot amplify traffic towards a non-member.
@@ -74,13 +74,14 @@ const fn lookup(tag: u8) -> (Handler, Trust) {
     use tag::*;
 
     match tag {
-        // The encryption layer uses a replayed section only to choose the key for its response.
+        // These sections are safe to accept from a possible replay, because the encryption layer then uses them only to
+        // choose the key for its response.
         KEY | SEEN | PAIR if cfg!(feature = "sealed") => (Seal, Untrusted),
 
         // A joining node is not yet in the member table when it sends these. It then proves its address by echoing a
         // cookie.
         PING | JOIN | WHO_ARE_YOU => (Membership, Untrusted),
-        // The handlers match these responses to this node's own requests.
+        // The handlers accept these responses only if they match a request that this node has sent.
         ACK | PING_REPLY | COOKIE | WELCOME => (Membership, Untrusted),
         // The handler accepts a cluster id only from a member, and a report of this node's observed address only from a
         // contact (seed node).
@@ -158,7 +159,8 @@ impl<P: Peer> Node<P> {
     ) {
         let (handler, required) = lookup(section.tag);
         if trust < required {
-            // Count only sections from senders that have not joined. A member at an unexpected address does not count.
+            // Count the section as ignored only if its sender has not joined, and not if it comes from a member at an
+            // unexpected address.
             self.shared.stats.ignored_sections += u64::from(trust < Trust::Admitted);
             return;
         }

@@ -10,8 +10,8 @@ impl<P: Peer> Node<P> {
     /// Applies additional settings, such as a memory budget. Call it once, immediately after [`Node::new`] or
     /// [`Node::minimal`].
     ///
-    /// [`Node::config`] then reflects the limits that the budget has lowered, which may be below the ranges that
-    /// [`Node::new`] accepts.
+    /// A memory budget lowers some limits in the configuration. [`Node::config`] returns the lowered values, which may
+    /// be below the ranges that [`Node::new`] accepts.
     ///
     /// ```
     /// # use gossip_core::{Config, ExtraConfig, Identity, Instant, Node, NodeId};
@@ -57,8 +57,8 @@ impl<P: Peer> Node<P> {
         self.shared.budget.is_set() || self.shared.table.len() > 1
     }
 
-    /// Returns whether this replica is incomplete because it has rejected remote keys at one of its limits. If so, a
-    /// key that is missing here may still exist in the cluster.
+    /// Returns whether this replica is incomplete because it has reached one of its limits and rejected keys from other
+    /// members. If so, a key that is missing here may still exist in the cluster.
     #[cfg(feature = "kv")]
     pub fn has_refused_keys(&self) -> bool {
         self.kv.has_refused_keys()

@@ -37,9 +37,10 @@ type HandleResponse<P> = fn(&mut Node<P>, Instant, &Source<'_, P>, &Section<'_, 
 
 #[derive(Debug)]
 pub(super) struct HandOver<P: Peer> {
-    /// The timeout handler. Both handlers are function pointers, so that the linker can omit the hand-over code from a
+    /// Runs the hand-over's timer. This is a function pointer, so that the linker can omit the hand-over code from a
     /// program that never leaves the cluster.
     pub(super) handle_timeout: fn(&mut Node<P>, Instant),
+    /// Checks an incoming section for a confirmation. Like `handle_timeout`, it is a pointer so that it can be omitted.
     pub(super) handle_response: HandleResponse<P>,
     targets: HandoffTargets,
     #[cfg(feature = "kv")]
@@ -146,8 +147,8 @@ impl<P: Peer> Node<P> {
         self.hand_over.as_ref().is_some_and(|hand_over| hand_over.round_at.is_some())
     }
 
-    /// Returns how many of the writes and messages covered by the last [`Node::hand_over`] or [`Node::leave`] have not
-    /// been confirmed by any other member.
+    /// Returns how many of the writes and messages covered by the last call to [`Node::hand_over`] or [`Node::leave`]
+    /// have not been confirmed by any other member.
     pub fn unconfirmed(&self) -> Unconfirmed {
         let mut unconfirmed = Unconfirmed::default();
         #[cfg(feature = "kv")]

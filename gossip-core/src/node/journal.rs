@@ -9,9 +9,10 @@
 //!
 //! Members, keys and the checksum are encoded as in a snapshot. The version is 2 if any member has hints.
 //!
-//! A [`Node::member_record`] has position 0, no members and no writers, followed by "members", the member list, and
-//! optionally the broadcast heads. Versions up to 0.1.3 skip a member record, because its position makes it look like a
-//! record that they have already applied.
+//! A *member record*, which [`Node::member_record`] returns, has position 0, no members and no writers. These fields
+//! are followed by the string "members", the member list, and optionally the broadcast heads, which record the messages
+//! seen so far. Versions up to 0.1.3 skip a member record, because its position makes it look like a record that they
+//! have already applied.
 
 use alloc::vec::Vec;
 
@@ -90,8 +91,8 @@ impl<P: Peer> Node<P> {
 
     /// Returns a journal record with the ids and metadata of up to 256 members, and the broadcast messages seen so far.
     ///
-    /// With this record, a restarted node lists members that do not return as down, and reports the messages that it
-    /// has missed. Without it, the node knows only the members' addresses.
+    /// With this record, a restarted node can list the members that do not return as down, and report the messages that
+    /// it has missed. Without the record, the node knows only the members' addresses.
     ///
     /// Whenever this record changes, append it after a record from [`Self::take_changes`]. Snapshots do not include it,
     /// so append it again before truncating the journal.
@@ -163,8 +164,9 @@ impl<P: Peer> Recovery<'_, P> {
             return Err(SnapshotError::Damaged);
         }
         if !self.has_position {
-            // A snapshot without a position has an old-format journal of individual writes. Merging those requires a
-            // complete causal context, so first add all writes referenced by the restored keys to that context.
+            // A snapshot without a position is accompanied by an old-format journal of individual writes. Merging those
+            // writes requires a complete causal context, so first add all writes referenced by the restored keys to
+            // that context.
             self.node.kv.mark_ahead_seen(&self.node.shared.cx(self.now), &mut self.replay);
         }
         Ok(())
@@ -227,8 +229,8 @@ impl<P: Peer> Recovery<'_, P> {
 
     /// Completes the recovery. The stored members become contacts (seed nodes), as with [`Node::restore`].
     ///
-    /// Returns whether you should write a new snapshot, which is the case if there was no snapshot, the snapshot had an
-    /// older version, or journal records after the snapshot are missing.
+    /// Returns `true` if you should write a new snapshot. This is the case if there was no snapshot, if the snapshot
+    /// had an older format, or if some of the journal records that follow it are missing.
     pub fn finish(self) -> bool {
         let Self { node, now, replay, members, known_members, has_position } = self;
         let needs_snapshot = !has_position || replay.has_gap;

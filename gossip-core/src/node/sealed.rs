@@ -74,7 +74,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns whether the key that a member last used has since been removed from this node's keyring. Such a member
-    /// may be unable to decrypt packets with the key that [`Node::keys_in_use`] reports.
+    /// may be unable to decrypt this node's packets, which now use the key that [`Node::keys_in_use`] reports.
     pub fn has_dropped_key_of(&self, id: NodeId) -> bool {
         let table = &self.shared.table;
         self.seal.as_ref().zip(table.find(id)).is_some_and(|(seal, index)| seal.has_dropped_line_of(table, index))

@@ -141,9 +141,8 @@ impl<P: Peer> Node<P> {
             if let Some(transmit) = self.poll_access(lane, buf) {
                 return Some(transmit);
             }
-            // Apply the estimated rate limit of this node's network link only if the event loop is fast. A slow loop is
-            // indistinguishable from queueing on the link, and the limit would delay acks by whole iterations of the
-            // loop.
+            // Apply the uplink's estimated rate limit only if the event loop is fast. A slow loop is indistinguishable
+            // from queueing on the uplink, and the limit would delay acks by whole iterations of the loop.
             let is_loop_fast = self.shared.table.paths.own_delay.turns.pace().is_zero();
             self.shared.pacing.limit(self.shared.uplink.limit(self.shared.now).filter(|_| is_loop_fast));
             if !self.shared.pacing.allows(self.shared.now) {
@@ -153,8 +152,8 @@ impl<P: Peer> Node<P> {
                 self.membership.probe_idle_uplink(&mut self.shared.cx(now));
             }
 
-            // Alternate between the relay layer's queued packets and new ones. The last argument of `poll_queued` is
-            // true if this node has nothing else to send.
+            // Alternate between the packets that the relay layer has queued and this node's own. The last argument of
+            // `poll_queued` is true if this node has nothing else to send.
             let relay = self.active_relay();
             if let Some(transmit) = relay.and_then(|hooks| (hooks.poll_queued)(self, lane, buf, false)) {
                 return Some(transmit);
@@ -226,7 +225,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns when to measure the uplink's queue again, if a full queue is blocking packets. Overestimating the queue
-    /// would block them needlessly, so the node keeps measuring, as TCP probes a zero window (RFC 9293 §3.8.6.1).
+    /// would block them needlessly, so the node keeps measuring, much as TCP probes a zero window (RFC 9293 §3.8.6.1).
     fn next_uplink_probe_at(&self) -> Option<Instant> {
         (self.is_uplink_full() && self.has_intents()).then(|| self.shared.uplink.backlog.ask_at())
     }
@@ -450,7 +449,8 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Piggybacks gossip on a datagram, unless sending is throttled and longer packets would delay the next pings.
+    /// Piggybacks gossip on a datagram. Nothing is added while sending is throttled, because longer packets would then
+    /// delay the next pings.
     ///
     /// Stream packets carry no gossip, because each update is transmitted only a limited number of times, and one large
     /// packet would spend those transmissions on a single receiver.

@@ -1,4 +1,4 @@
-//! How this node is connected to its cluster. The relay layer observes it, and all protocols read it.
+//! How this node is connected to its cluster. The relay layer updates this state, and all protocols read it.
 
 /// How this node reaches other members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -12,9 +12,9 @@ pub(crate) const LATE: Duration = Duration::from_secs(1);
 /// Number of consecutive slow responses that indicates lag. This covers a full rotation of the observers (the members
 /// that decide whether a member has failed), so that individual slow members are not mistaken for local lag.
 const LATE_ANSWERS: u8 = 6;
-/// Number of consecutive fast responses that ends the lag. Each must be `SPEEDUP` times faster than all responses
-/// during the lag.
+/// Number of consecutive fast responses that ends the lag.
 const EARLY_ANSWERS: u8 = 3;
+/// A response counts as fast if the estimated lag is more than this many times its RTT.
 pub(crate) const SPEEDUP: u32 = 4;
 
 /// How an RTT sample should affect the path estimates.
@@ -23,22 +23,24 @@ pub(crate) enum Answer {
     Current,
     /// The sample was inflated by lag that appears to have ended.
     Outdated,
-    /// The lag has ended. Contains the highest RTT measured since then.
+    /// The lag has ended. Contains the highest RTT among the fast responses that ended it.
     Recovered(Duration),
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Lag {
-    /// Number of slow responses in the current streak, whose minimum RTT is `shortest`.
+    /// Number of slow responses in the current streak.
     late: u8,
+    /// The minimum RTT in the current streak of slow responses.
     shortest: Duration,
     /// The estimated lag, or zero if there is none: the highest minimum RTT of any streak of `LATE_ANSWERS` slow
     /// responses.
     delay: Duration,
-    /// Number of consecutive fast responses. `longest` is their maximum RTT, and `early_sent` is when the last one's
-    /// ping was sent.
+    /// Number of consecutive fast responses.
     early: u8,
+    /// The maximum RTT among the consecutive fast responses.
     longest: Duration,
+    /// The send time of the ping that got the latest fast response.
     early_sent: Instant,
     /// When the last response that did not count as fast arrived.
     heard: Instant,
@@ -53,8 +55,8 @@ impl Lag {
 
     pub(crate) fn answered(&mut self, now: Instant, rtt: Duration) -> Answer {
         let sent = now.saturating_sub(rtt);
-        // While draining its backlog, a node sees steadily shrinking RTTs. Only pings sent afterwards measure the
-        // network.
+        // While a node works through its unread packets, it sees steadily shrinking RTTs. Only pings sent after the
+        // last slow response measure the network itself.
         if rtt * SPEEDUP < self.delay && sent >= self.heard {
             (self.early, self.longest, self.early_sent) = (self.early + 1, self.longest.max(rtt), sent);
             if self.early < EARLY_ANSWERS {

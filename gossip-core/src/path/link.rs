@@ -20,7 +20,7 @@ const MIN_SAMPLE_BYTES: usize = 4000;
 const REPAIR_TIME: Duration = Duration::from_millis(600);
 /// The queueing delay that a sender may cause in order to probe for more bandwidth.
 const QUEUE_TIME: Duration = Duration::from_millis(250);
-/// Maximum size of the queue that `QUEUE_TIME` allows, chosen to fit within the 1 MiB that a transport buffers per
+/// Cap on the bytes that a sender may queue during `QUEUE_TIME`. It fits within the 1 MiB that a transport buffers per
 /// peer.
 const MAX_QUEUE_BYTES: u64 = 768 << 10;
 /// Bytes that may always be in flight to a member.
@@ -38,8 +38,8 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
-    /// Records a transfer of `bytes` whose duration was `took`. The sender may have been application-limited, so a low
-    /// sample gets only half weight, and is ignored if the transfer was brief.
+    /// Records a transfer of `bytes` whose duration was `took`. A sample below the current estimate may only mean that
+    /// the sender had little to send. It therefore gets half weight, and is ignored if the transfer was brief.
     #[cfg_attr(not(any(feature = "direct", feature = "kv")), allow(dead_code, reason = "broadcast measures no rate"))]
     pub(crate) fn sample(&mut self, bytes: usize, took: Duration) {
         if bytes < MIN_SAMPLE_BYTES {
@@ -71,7 +71,7 @@ pub(crate) struct Rates {
     pub(crate) inbound: Rate,
 }
 
-/// The measured round trip and rates between this node and a member, from `Node::link`.
+/// The measured RTT and rates between this node and a member. Returned by `Node::link`.
 #[derive(Clone, Copy, Debug)]
 pub struct Link {
     pub(crate) round_trip: RoundTrip,

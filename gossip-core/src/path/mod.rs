@@ -1,7 +1,7 @@
 //! Measurements and state of the network paths to other members.
 //!
-//! All protocols share this module, and it depends on none of them. They report their observations and consult it
-//! before sending. Layers above the node use `Node::link` and `Node::stream_health`.
+//! All protocols share this module, and it depends on none of them. Each protocol reports its observations here, and
+//! consults the resulting state before sending. Layers above the node call `Node::link` and `Node::stream_health`.
 //!
 //! | Module | Tracks | Stored |
 //! |---|---|---|
@@ -16,7 +16,7 @@
 //! | `connectivity` | whether this node needs relays or cannot use datagrams | in [`Paths`] |
 //! | `congestion` | the queues between this node and its peers | by the sender that each estimator limits |
 //!
-//! A healthy path therefore costs only six bytes, which matters with ten thousand members.
+//! A healthy path needs only its RTT estimate, which takes six bytes. This matters with ten thousand members.
 
 pub(crate) mod congestion;
 pub(crate) mod connectivity;

@@ -62,7 +62,7 @@ impl RoundTrip {
         Self { smoothed: PackedDuration::new(rtt), variation: PackedDuration::new(rtt.div_ceil(2)) }
     }
 
-    /// If the variation is unknown, copies it from `typical`, the estimate for a typical path, with a minimum of a
+    /// Fills in an unknown variation from `typical`, the estimate for a typical path. The new variation is at least a
     /// sixteenth of the RTT. The RFC's initial variation of half the RTT would give a timeout of three round trips,
     /// which is usually too long.
     pub(crate) fn with_default_variation(self, typical: Self) -> Self {
@@ -107,8 +107,8 @@ impl RoundTrip {
         self.variation = PackedDuration::new(self.variation.units().max(min_variation));
     }
 
-    /// A timeout with a margin of one variation instead of four. It suits lossy paths, where a missing ack is more
-    /// likely lost than late.
+    /// Returns a timeout whose margin is one times the variation instead of four times. It suits lossy paths, where a
+    /// missing ack is more likely lost than late.
     #[cfg(feature = "broadcast")]
     pub(crate) fn short_timeout(&self) -> Duration {
         self.smoothed.duration() + self.variation.duration().max(TIMER_GRANULARITY)

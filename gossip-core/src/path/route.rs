@@ -7,11 +7,12 @@ use crate::lane::Lane;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// How long a validated address stays usable after its last packet, for datagrams and for streams respectively. NATs
-/// keep a mapping for at least 30 s, and idle connections are closed after a minute.
+/// How long a validated address stays usable after a packet last arrived from it: first for datagrams, then for
+/// streams. Each lease ends before the path would expire, because NATs keep a mapping for at least 30 s and idle
+/// connections are closed after a minute.
 const LEASES: [Duration; 2] = [Duration::from_secs(12), Duration::from_secs(50)];
 
-/// An address validated by an echo exchange, and when the member last sent from it.
+/// An address from which the member has echoed a path probe, and when a packet last arrived from that address.
 #[derive(Debug)]
 pub(crate) struct Binding<P> {
     pub(crate) addr: P,

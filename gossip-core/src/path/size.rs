@@ -36,11 +36,12 @@ pub(crate) struct Prober<P> {
 #[derive(Debug)]
 struct Probe<P> {
     to: P,
-    /// The ping number of all full-size pings. The small pings use the subsequent numbers.
+    /// The sequence number that all full-size pings of this probe share. The small pings use the subsequent numbers.
     number: u32,
     sent: u32,
-    /// Number of small pings that were acked. `last_passed` is the attempt number of the latest acked one.
+    /// Number of small pings that were acked.
     passed: u32,
+    /// The latest attempt whose small ping was acked, counting from 1.
     last_passed: u32,
     due: Instant,
 }
@@ -48,7 +49,7 @@ struct Probe<P> {
 /// The next step of a probe.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step<P> {
-    /// Send a ping of full length and a short one, with these numbers.
+    /// Send a full-size ping with the sequence number `long`, and a small ping with the sequence number `short`.
     Ping { to: P, long: u32, short: u32 },
     /// Only the small pings were acked, so the path to this peer has a small MTU.
     Narrow(P),
@@ -99,7 +100,7 @@ impl<P: Peer> Prober<P> {
         self.probe.as_ref().map(|probe| probe.due)
     }
 
-    /// Returns the peer whose probe is due for a [`Self::step`].
+    /// Returns the probed peer if it is time to call [`Self::step`].
     pub(crate) fn due(&self, now: Instant) -> Option<&P> {
         self.probe.as_ref().filter(|probe| probe.due <= now).map(|probe| &probe.to)
     }

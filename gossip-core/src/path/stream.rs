@@ -42,8 +42,8 @@ pub(crate) struct Stream {
     /// When a frame was last sent to the member as datagram fragments, without a relay.
     #[cfg(feature = "kv")]
     pub(crate) in_pieces_at: Option<Instant>,
-    /// Until this time, large payloads are not fetched from the member over the stream, because data requested that way
-    /// did not arrive.
+    /// Until this time, large payloads are not fetched from the member over the stream, because data that was requested
+    /// over it did not arrive.
     #[cfg(feature = "broadcast")]
     silent_until: Instant,
     /// Whether a frame has been acknowledged and none has timed out since.
@@ -52,7 +52,8 @@ pub(crate) struct Stream {
     /// The time at which the frames in flight count as stalled, or `None` if no frames are in flight.
     #[cfg(feature = "direct")]
     stalls_at: Option<Instant>,
-    /// Estimated arrival time of the key-value store's frames, which are not acknowledged.
+    /// When the frames that the key-value store has sent are expected to have arrived. This is only an estimate,
+    /// because they are not acknowledged.
     #[cfg(feature = "direct")]
     pub(crate) busy_until: Instant,
     #[cfg(feature = "direct")]
@@ -68,13 +69,14 @@ impl Stream {
         }
     }
 
-    /// Whether a connection attempt failed recently. Direct messages are still attempted, because a relay may deliver
-    /// them.
+    /// Whether a connection attempt failed recently. Even then, the node still tries to send direct messages, because a
+    /// relay may deliver them.
     pub(crate) fn is_refused(&self, now: Instant) -> bool {
         now < self.refused_until
     }
 
-    /// Records that frames are going unanswered. They are fragmented into datagrams until a connection test succeeds.
+    /// Records that frames are going unanswered. Further frames are fragmented into datagrams for `FRAGMENT_PERIOD`, or
+    /// until a connection test succeeds.
     pub(crate) fn handle_unanswered(&mut self, now: Instant) {
         self.fragment_until = now + FRAGMENT_PERIOD;
     }

@@ -1,7 +1,8 @@
 //! Measures how regularly the driver's event loop runs this node.
 //!
-//! A late iteration (*turn*) is either a one-off *stall*, such as a paused process, or the normal *pace* of a slow
-//! loop. That pace adds to the apparent RTT of every path.
+//! An iteration of the loop is called a *turn*. A late turn has one of two causes: a one-off *stall*, such as a paused
+//! process, or a loop that is always slow. The interval between the turns of a slow loop is its *pace*, and adds to the
+//! apparent RTT of every path.
 
 use core::time::Duration;
 
@@ -10,8 +11,7 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Turns {
     last_at: Instant,
-    /// The last late iteration (*turn*) of the event loop. It is cleared once the node has run on time for a full grace
-    /// period.
+    /// The most recent late turn. It is cleared by the first punctual turn after its grace period.
     late: Option<LateTurn>,
 }
 
@@ -28,12 +28,13 @@ impl Turns {
     /// Records a *turn* (an iteration of the event loop) that was scheduled for `due`. The turn is late if it runs more
     /// than `grace` after that. Returns whether the node had stalled.
     ///
-    /// A late turn that follows a similar one within the grace period is not a stall. This prevents the grace period
-    /// from being renewed indefinitely, so that timers fire however slow the loop is.
+    /// A late turn is not a stall if the previous turn was late by a similar amount. Timers are postponed for a grace
+    /// period after each stall, so they would otherwise never fire in a slow loop.
     pub(crate) fn record(&mut self, now: Instant, due: Instant, grace: Duration) -> bool {
         let gap = now.since(core::mem::replace(&mut self.last_at, now));
-        // If the loop is already known to be slow, a smaller delay counts as late, because such a loop sometimes runs
-        // close to a deadline by chance.
+        // A slow loop sometimes happens to wake up just after `due`, and would then appear to have recovered. After a
+        // late turn, the threshold for lateness therefore drops to `grace / 8`, provided that the gap between turns
+        // still exceeds `grace` and has at most doubled.
         let is_usual = now > due + grace / 8 && self.late.is_some_and(|late| gap > grace && gap <= late.gap * 2);
         let is_stall = now > due + grace && !is_usual;
         if is_usual || is_stall {
@@ -57,8 +58,8 @@ impl Turns {
 
     /// Adapts a response timeout to a slow event loop.
     ///
-    /// An equally slow peer takes up to two loop iterations to respond. The timeout expires one iteration later,
-    /// because the driver may fire timers before it reads the response.
+    /// An equally slow peer takes up to two loop iterations to respond. An extra half iteration makes the timer fire in
+    /// the iteration after the response arrives, because the driver may run timers before it reads packets.
     pub(crate) fn fit_timeout(&self, timeout: Duration, round_trip: Duration) -> Duration {
         let pace = self.pace();
         if pace.is_zero() { timeout } else { round_trip.max(pace * 2) + pace / 2 }

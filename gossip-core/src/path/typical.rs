@@ -37,8 +37,8 @@ impl Typical {
         let before = self.measured;
         self.measured.sample(rtt);
 
-        // Cap the sample at a value below the timeout, so that `prompt` rises only after many consecutive slow
-        // responses.
+        // Cap the sample for `prompt` below that estimate's own timeout, so that the estimate rises only after many
+        // consecutive slow responses.
         let most = self.prompt.smoothed().map(|usual| usual + self.prompt.timeout().saturating_sub(usual) * 2 / 5);
         self.prompt.sample(most.map_or(rtt, |most| rtt.min(most)));
 
@@ -64,7 +64,7 @@ impl Typical {
         if self.measured.is_measured() { self.measured } else { self.start }
     }
 
-    /// The round trip to the faster half of the members.
+    /// Returns the RTT estimate for the faster half of the members.
     pub(crate) fn prompt_round_trip(&self) -> RoundTrip {
         if self.prompt.is_measured() { self.prompt } else { self.start }
     }

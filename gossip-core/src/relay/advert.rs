@@ -1,5 +1,6 @@
-//! Encodes the list of relays that a member behind NAT advertises. The list is appended to its transport hints, so it
-//! is signed, gossiped and repaired with its profile, even by members without relay support.
+//! Encodes the list of relays that a member behind NAT advertises. The list is appended to the transport hints in the
+//! member's profile. It is therefore signed, gossiped and repaired as part of that profile, even by members without
+//! relay support.
 //!
 //! ```text
 //! hints of the transport | count 1 | short names, 4 each | observed address, or nothing | length 1 | "\0via"
@@ -44,7 +45,7 @@ impl<'a> Advert<'a> {
         hints.extend_from_slice(MARK);
     }
 
-    /// Returns the short names (32-bit member identifiers) of the relays, nearest first.
+    /// Returns the short names (32-bit member identifiers) of the relays, best first.
     pub(super) fn relays(self) -> impl Iterator<Item = u32> + use<'a> {
         self.relays.chunks_exact(4).take(RELAYS).filter_map(|name| name.try_into().ok()).map(u32::from_be_bytes)
     }

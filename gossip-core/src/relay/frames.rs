@@ -34,8 +34,9 @@ impl<P: Peer> Relay<P> {
         let is_relayed = matches!(self.next_hop(cx.table, cx.now, row, Lane::Datagram), NextHop::Relay(_));
         let stream = cx.table.stream_mut(row);
         if is_relayed && stream.is_doubted(cx.now) {
-            // Relayed fragments have been lost too. Connections through a relay are never probed, so switch back to the
-            // stream lane now.
+            // The frames were already being sent through the relay as fragments, and were still lost. No connection
+            // test will end the fragmentation, because relayed paths are never tested, so switch back to the stream
+            // lane now.
             stream.handle_tested();
         } else {
             stream.handle_unanswered(cx.now);

@@ -74,7 +74,7 @@ pub(crate) struct PathProbe<P> {
     pub(crate) row: MemberIndex,
     pub(crate) next_hop: NextHop<P>,
     pub(crate) path: Path<P>,
-    /// The packet's anti-amplification size limit, if it responds to an unauthenticated packet.
+    /// The maximum length of the packet, if it responds to an unauthenticated one. This prevents amplification attacks.
     pub(crate) max_len: Option<u32>,
 }
 
@@ -93,8 +93,9 @@ pub(crate) struct Relay<P> {
     nat: Nat<P>,
     /// The join handshakes in progress on the stream lane, each with the peer's address and an expiry time.
     joining: Vec<(P, Sender, Instant)>,
-    /// The sender of the most recent stream frame that belonged to a join or an access control exchange, or came from a
-    /// member behind NAT. The transport should keep its inbound connection, even if the address is not a member's.
+    /// The address whose inbound connection the transport should keep, even if it is not a member's address. This is
+    /// the source of the latest frame that belonged to a join or an access control exchange, or came from a member
+    /// behind NAT.
     guest: Option<P>,
     /// The total rate limit for relayed traffic, in bytes per second.
     limit: u64,
@@ -108,9 +109,11 @@ pub(crate) struct Relay<P> {
     /// set, the node asks to be woken so that the packet is sent.
     pub(crate) unpolled: [Option<Instant>; 2],
     pub(crate) probes: VecDeque<PathProbe<P>>,
-    /// The outgoing queues: urgent datagrams, datagrams that wait for uplink capacity, and frames.
+    /// Outgoing datagrams that do not wait for uplink capacity.
     pub(crate) urgent: Queue<P>,
+    /// Outgoing datagrams that wait for uplink capacity.
     deferred: Queue<Envelope<P>>,
+    /// Outgoing packets for the stream lane.
     pub(crate) frames: Queue<P>,
     /// Number of deferred datagrams that carry fragments of this node's own frames.
     own_fragments: usize,
@@ -119,9 +122,9 @@ pub(crate) struct Relay<P> {
     pub(crate) has_turn: bool,
     /// The id of the most recently fragmented packet.
     pub(crate) fragmented_packet_id: u16,
-    /// The inner packet extracted from the relayed or fragmented packet that is being handled. `delivery` holds its
-    /// sender, relay and lane.
+    /// The inner packet extracted from the relayed or fragmented packet that is being handled.
     pub(crate) inner: Vec<u8>,
+    /// The original sender, the relay and the lane of the packet in `inner`, if that packet is for this node.
     pub(crate) delivery: Option<(MemberIndex, MemberIndex, Lane)>,
     /// A scratch buffer for building the outer packet.
     pub(crate) outer: Vec<u8>,

@@ -83,8 +83,8 @@ impl<P: Peer> Relay<P> {
         self.send_probe(cx, PathProbe { row, next_hop, path, max_len: None });
     }
 
-    /// Returns the probe token for a path, which is either an address and lane, or a relay's address if `lane` is
-    /// `None`.
+    /// Returns the probe token for a path. A direct path is identified by `addr` and `lane`. For a relayed path, `addr`
+    /// is the relay's address and `lane` is `None`.
     fn token(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: &P, lane: Option<Lane>) -> u32 {
         let mut bytes = [0; 9 + 255];
         bytes[..8].copy_from_slice(&self.routes_mut(cx, row).nonce.to_be_bytes());
@@ -156,8 +156,8 @@ impl<P: Peer> Relay<P> {
             routes.choose(now, relay);
             (routes.route.bound[0], routes.route.is_stream_only, routes.verified_at) = (None, false, None);
             routes.search.end(now);
-            // Clear any suspicion of the stream lane. The earlier frames were lost because the whole path failed, which
-            // says nothing about the relay's connections.
+            // Stop treating the stream lane as unresponsive. The earlier frames were lost because the whole path
+            // failed, which says nothing about the relay's connections.
             cx.table.stream_mut(row).handle_tested();
             self.record_working_relay(cx, relay);
         }
@@ -219,7 +219,7 @@ impl<P: Peer> Relay<P> {
         );
     }
 
-    /// Switches to an address that the member has verified by echoing a probe from it.
+    /// Switches to an address that has been verified, because the member has echoed a probe from it.
     fn use_verified_address(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: &P, lane: Lane, is_only: bool) {
         let is_own = cx.table.row(row).addr == *addr;
         let was_direct = matches!(self.next_hop(cx.table, cx.now, row, lane), NextHop::Direct(..));
@@ -251,8 +251,7 @@ impl<P: Peer> Relay<P> {
     /// Handles a datagram from an unverified address of a member behind NAT.
     pub(super) fn handle_new_source(&mut self, cx: &mut Cx<'_, P>, ingress: &Ingress<'_, P>) {
         let Ingress { row, from, advertised_relay, unsealed: None, .. } = *ingress else { return };
-        // This node must follow the address change immediately if it is the member's relay, or if the member has no
-        // relay.
+        // This node must probe the new address immediately if it is the member's relay, or if the member has no relay.
         let is_urgent = advertised_relay
             .and_then(|advertised_relay| cx.table.find_live(advertised_relay))
             .is_none_or(|relay| relay == ME);

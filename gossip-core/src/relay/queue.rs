@@ -15,8 +15,9 @@ const MAX_QUEUED: usize = 2 << 20;
 /// The capacity that an empty queue retains, in bytes.
 const IDLE_CAPACITY: usize = 16 << 10;
 
-/// The header for a payload that is waiting for uplink capacity. The packet is not encrypted until it is sent: urgent
-/// packets overtake it, so a packet number assigned earlier could fall outside the receiver's replay window.
+/// The header for a payload that is waiting for uplink capacity. The packet is encrypted only when it is sent, because
+/// encryption assigns the packet number. Urgent packets overtake this one, so a number assigned earlier could fall
+/// outside the receiver's replay window.
 #[derive(Debug)]
 pub(crate) struct Envelope<P> {
     pub(crate) to: P,
@@ -89,7 +90,7 @@ impl<P> Queue<P> {
     }
 }
 
-/// A token bucket with a burst size of one second.
+/// A token bucket that holds one second's worth of traffic.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Bucket(Throttle);
 

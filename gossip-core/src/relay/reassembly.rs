@@ -10,8 +10,8 @@ use crate::membership::MemberIndex;
 use crate::time::Instant;
 use crate::wire::relay::Piece;
 
-/// The limits on partially received packets. One relay may carry the fragments of all senders, so a single sender can
-/// use the whole limit. [`MIN_FRAGMENT`] bounds the number of fragments.
+/// The limits on partially received packets. One relay may carry the fragments of all senders, so the per-sender limit
+/// equals the total limit. The number of fragments needs no limit of its own, because [`MIN_FRAGMENT`] bounds it.
 const LIMITS: ReassemblyLimits = ReassemblyLimits { messages: 32, messages_per_sender: 32, pieces: usize::MAX };
 /// Time after which an incomplete packet is dropped.
 const LIFETIME: Duration = Duration::from_secs(5);
@@ -27,7 +27,8 @@ impl Reassembler {
         Self(Reassembly::new(LIMITS))
     }
 
-    /// Like [`Self::new`], but limited to the number of default-size frames that fit in `bytes`, and at least one.
+    /// Like [`Self::new`], but holds only as many partial packets as there are default-size frames in `bytes`. It
+    /// always holds at least one.
     pub(super) fn within(bytes: usize) -> Self {
         let messages = (bytes / TransportConfig::FRAME).clamp(1, LIMITS.messages);
         Self(Reassembly::new(ReassemblyLimits { messages, ..LIMITS }))

@@ -1,4 +1,4 @@
-//! While a member is reached through a relay, periodically retries the direct path and looks for a second relay.
+//! Periodically retries the direct path to members that are reached through a relay, and looks for a second relay.
 
 use core::time::Duration;
 
@@ -12,10 +12,11 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// The minimum interval between retries of the direct path. The maximum is `MAX_RETRY_BROKEN_LINK` for a broken link,
-/// and `MAX_RETRY_NAT` for a member behind NAT.
+/// Minimum interval between retries of the direct path.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
+/// Maximum interval between retries of the direct path if the link to the member is broken.
 const MAX_RETRY_BROKEN_LINK: Duration = Duration::from_secs(12);
+/// Maximum interval between retries of the direct path if the member is behind NAT.
 const MAX_RETRY_NAT: Duration = Duration::from_secs(600);
 /// Number of packets that must be sent to a member behind NAT before probing other paths is worthwhile.
 const PACKETS_PER_RETRY: u8 = 4;
@@ -73,7 +74,8 @@ impl<P: Peer> Relay<P> {
         let (factor, longest) = if is_behind_nat { (4, MAX_RETRY_NAT) } else { (2, MAX_RETRY_BROKEN_LINK) };
         let pause = (routes.retry.pause * factor).clamp(RETRY, longest);
         routes.retry = Retry { at: now + pause, pause, uses: 0 };
-        // The relay nearest to the member is not necessarily the best one for this node, so race two of them.
+        // The relay nearest to the member is not necessarily the best one for this node, so probe two of the member's
+        // relays and use the first to respond.
         if routes.route.via.is_none() && advertised_relays.iter().any(|relay| *relay != advertised_relays[0]) {
             routes.search.is_race = true;
             let others = advertised_relays.iter().filter(|relay| **relay != advertised_relays[0]).take(1);
@@ -113,8 +115,8 @@ impl<P: Peer> Relay<P> {
         {
             self.start_discovery(cx.now, row);
         }
-        // Leave enough of the probe budget for path searches to unresponsive members, which matter more than a second
-        // relay.
+        // Leave enough of the probe budget for path searches, because reaching an unresponsive member matters more than
+        // finding a second relay.
         if self.budget.untested.debt(cx.now) <= UNTESTED_COST * UNTESTED_PER_ROUND as u32
             && self.probe_untested(cx, row, &[relay], 0)
         {

@@ -60,7 +60,7 @@ pub(crate) struct Ingress<'a, P> {
 pub(super) struct PeerRoutes<P> {
     member: Identity,
     pub(super) route: Route<P, MemberIndex>,
-    /// When the direct path was abandoned.
+    /// When this node switched from the direct path to a relay.
     direct_failed_at: Instant,
     /// The relay most recently advertised in the member's packets. Only members behind NAT advertise one.
     pub(super) advertised_relay: Option<u32>,
@@ -70,8 +70,9 @@ pub(super) struct PeerRoutes<P> {
     pub(super) seen: Option<P>,
     /// The secret from which probe tokens are derived.
     pub(super) nonce: u64,
-    /// When a path probe was last sent to the member, and when the member last replied to a direct one.
+    /// When a path probe was last sent to the member.
     pub(super) asked: Instant,
+    /// When the member last replied to a direct path probe.
     pub(super) verified_at: Option<Instant>,
     /// When a probe last arrived directly from the member.
     pub(super) tested: Option<Instant>,
@@ -255,14 +256,15 @@ impl<P: Peer> Relay<P> {
         if relay.is_none() && advertised_relay.is_none() && !self.routes.contains_key(&row) {
             return;
         }
-        // Ignore a relay that is used because of NAT. All packets for a member behind NAT pass through its relays, so
-        // their use does not show that the direct return path is broken.
+        // Reply through the relay that delivered the packet, unless that relay is used because of NAT. All packets for
+        // a member behind NAT pass through its relays, so their use does not show that the direct return path is
+        // broken.
         let detour = relay.filter(|relay| !ingress.is_probe && *relay != row && !self.nat.has(*relay));
         let detour = detour.filter(|_| advertised_relay.is_none() && !self.is_behind_nat(cx.table, row));
         let detour = detour.filter(|_| self.ignore_routes_until <= cx.now);
         self.has_seen_nat |= advertised_relay.is_some();
-        // If either side is slow to read its packets, extend the hold time: the echo delay postpones both the detection
-        // of a path change and the arrival of packets that were still in flight.
+        // Extend the hold time if either side is slow to read its packets. A slow reader takes longer to notice a path
+        // change, and to process the packets that were still in flight.
         let hold = HOLD + echo_delay(cx, row) * 3;
         let (now, routes) = (cx.now, self.routes_mut(cx, row));
         if let Some(advertised_relay) = advertised_relay {
@@ -282,7 +284,7 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Switches back to the direct paths that were abandoned at or after `since`.
+    /// Switches back to the direct path for each member whose direct path failed at or after `since`.
     pub(super) fn forget_relays(&mut self, cx: &Cx<'_, P>, since: Instant) {
         self.routes
             .values_mut()

@@ -41,7 +41,8 @@ pub(super) struct Search {
     ended: Option<Instant>,
     /// Number of consecutive failed searches.
     failures: u8,
-    /// Whether several relays are being raced, in which case the relay that delivers the next echo is selected.
+    /// Whether several relays are being probed concurrently to find the fastest. The relay that delivers the next echo
+    /// is selected.
     pub(super) is_race: bool,
 }
 
@@ -94,8 +95,8 @@ impl<P: Peer> Relay<P> {
         let pause = pause * PAUSES[usize::from(routes.search.failures / failures_per_step).min(PAUSES.len() - 1)];
         if routes.search.next.is_none() && routes.search.ended.is_none_or(|at| now.since(at) >= pause) {
             (routes.search.next, routes.search.is_own) = (Some((0, now)), is_own);
-            // Change the nonce, so that replies to probes from before the outage are rejected. This is unnecessary for
-            // this node's own relays, which get keepalives.
+            // Change the nonce, so that replies to probes from before the outage are rejected. This is unnecessary if
+            // the member is one of this node's relays, because keepalives probe that path continually.
             if !self.nat.has(row) {
                 self.routes_mut(cx, row).nonce = nonce;
             }
@@ -105,8 +106,7 @@ impl<P: Peer> Relay<P> {
             cx.stats.relay_searches += 1;
             self.wake(now);
         }
-        // Also check this node's own relays, because the member's responses may be getting lost on the way through
-        // them.
+        // Also check this node's own relays, because they may be losing the member's responses.
         self.check_relays(now);
     }
 
@@ -151,8 +151,8 @@ impl<P: Peer> Relay<P> {
         relays.dedup();
         relays.iter().for_each(|relay| self.probe_relay(cx, row, *relay, flags));
         if round == 2 {
-            // Stop using the relay. Relays do not forward packets to a member that they consider down, so such a member
-            // can learn that it was declared down only over the direct path.
+            // Stop using the current relay, in case the member has been declared down. Relays do not forward packets to
+            // a member that they consider down, so the member could learn of that only over the direct path.
             self.routes_mut(cx, row).route.via = None;
         }
         if has_room && !is_named && matches!(round, 1 | 2) {
@@ -164,8 +164,9 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Returns the number of rounds to wait before probing relays. On a lossy network, a relay would often respond
-    /// first by chance, and its two hops would then lose twice as many packets.
+    /// Returns the number of rounds to wait before probing relays. On a lossy network, a relayed probe would often
+    /// succeed before a direct one by chance. The node would then switch to a two-hop path, which loses twice as many
+    /// packets.
     pub(super) fn lossy_rounds(&self, cx: &Cx<'_, P>) -> usize {
         let is_lossy = self.budget.unnecessary_searches[0].is_some_and(|at| cx.now.since(at) < EVIDENCE_TTL);
         if is_lossy && !self.has_seen_nat { LOSSY_ROUNDS } else { 0 }
@@ -179,8 +180,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Probes the next live members as possible relays, as far as the rate limit allows. Returns whether it allowed any
-    /// probe.
+    /// Probes the next live members as possible relays, as far as the rate limit allows. Returns false if the rate
+    /// limit prevented every probe.
     pub(super) fn probe_untested(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -22,14 +22,15 @@ pub(crate) enum Signal<P> {
     FrameLost(MemberIndex),
     /// An indirect ping through `helper` has reached a member that this node cannot reach directly.
     Reached { row: MemberIndex, helper: MemberIndex },
-    /// A contact at this address has accepted this node's join. `hidden` means that it may be unable to reach this
+    /// The contact at `addr` has accepted this node's join. `hidden` means that the contact may be unable to reach this
     /// node's advertised address.
     Welcomed { row: MemberIndex, addr: P, hidden: bool },
     /// A member's profile advertises relays.
     Advert,
     /// This node was declared down, so relays have been rejecting its packets.
     Refuted,
-    /// This process has been stalled since the given time, so buffered packets do not reflect the current connectivity.
+    /// This process has just resumed from a stall that began at the given time, so buffered packets do not reflect the
+    /// current connectivity.
     Stalled(Instant),
 }
 

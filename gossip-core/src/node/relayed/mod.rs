@@ -80,7 +80,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Tests the direct path to a live member immediately, and stops using a relay if the direct path works. The member
-    /// records the test even if its response is lost; see [`Node::tested_by`].
+    /// records the arrival of the test even if its reply is lost; see [`Node::tested_by`].
     #[doc(hidden)]
     pub fn test_direct_path(&mut self, now: Instant, id: NodeId) {
         if self.relay_hooks.is_none() {

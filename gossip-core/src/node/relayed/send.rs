@@ -15,9 +15,9 @@ use crate::time::Instant;
 use crate::wire::relay::{Carried, Piece};
 use crate::wire::{NoSpace, Sender, Writer, tag};
 
-/// Maximum overhead in bytes of encapsulating a whole packet for a relay. For a fragment, the overhead is
-/// `PIECE_ENVELOPE` instead.
+/// Maximum overhead in bytes of encapsulating a whole packet for a relay.
 pub(in crate::node) const ENVELOPE: usize = 40;
+/// Maximum overhead in bytes of encapsulating one fragment of a packet.
 const PIECE_ENVELOPE: usize = ENVELOPE + 8;
 
 /// An indirect route for an outgoing packet.
@@ -211,8 +211,8 @@ impl<P: Peer> Node<P> {
         self.relay.inner = buf;
     }
 
-    /// Whether both probes and relayed packets are waiting for the transport. Any more packets would be sent too late,
-    /// and would delay this node's acks.
+    /// Whether the transport has fallen behind, so that both probes and relayed packets are waiting for it. Relaying
+    /// more packets would then be pointless, because they would be sent too late, and would delay this node's acks.
     pub(super) fn is_transport_full(&self) -> bool {
         self.shared.table.paths.own_delay.is_backlogged && !self.relay.urgent.is_empty()
     }

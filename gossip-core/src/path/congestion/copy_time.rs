@@ -16,14 +16,17 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 /// Estimates the transmission time per copy and the message rate.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CopyTime {
-    /// Running sums for a linear regression of delay (in microseconds) on position in the send order. Positions are
-    /// centred on zero and doubled so that they stay integers.
+    /// Decaying sum of each copy's ack delay (in microseconds) times its position in the send order. Positions are
+    /// centred on zero, and doubled so that they stay integers.
     late: i64,
+    /// Decaying sum of the squared positions. Dividing `late` by this sum gives the least-squares slope of delay
+    /// against position, which is half the time per copy because positions are doubled.
     position_squares: i64,
-    /// Start of the current interval. `count` and `before` are the message counts of this interval and the previous
-    /// one.
+    /// Start of the current `COUNT_INTERVAL`.
     since: Instant,
+    /// Number of messages forwarded in the current interval.
     count: u32,
+    /// Number of messages forwarded in the previous interval.
     before: u32,
 }
 

@@ -12,7 +12,7 @@ use super::delivery_rate::DeliveryRate;
 use crate::time::Instant;
 
 /// Minimum target queueing delay: 10 ms, in units of 64 microseconds. RFC 6817 §2.5 allows 100 ms, but delays add up
-/// over several hops. The target is raised on paths whose RTT varies by more than this.
+/// over several hops. The target is raised to four times the path's RTT variation if that is higher.
 const MIN_TARGET_DELAY: i32 = 10_000 / 64;
 /// Maximum target delay: 200 ms. This is well below the four seconds after which timestamps wrap around.
 const MAX_TARGET_DELAY: i32 = 20 * MIN_TARGET_DELAY;
@@ -48,8 +48,9 @@ const LOSS_SAMPLE: u32 = 32;
 pub(crate) struct FetchWindow {
     size: u32,
     target: i32,
-    /// Smoothed difference between the delays of consecutive parts (RFC 3550 §6.4.1). `last` is the previous delay.
+    /// Smoothed difference between the delays of consecutive parts (RFC 3550 §6.4.1).
     jitter: i32,
+    /// The one-way delay of the previous part.
     last: i32,
     /// Whether the window is in slow start, doubling every round trip until queueing is detected.
     slow_start: bool,
@@ -64,14 +65,16 @@ pub(crate) struct FetchWindow {
     paced_until: Instant,
     /// The first one-way delay. Later delays are relative to it, which cancels the clock offset.
     reference: Option<u16>,
-    /// The shortest delay of this period and of the one before.
+    /// The minimum one-way delays of the current and previous `BASE_DELAY_PERIOD`.
     base: [i32; 2],
     base_since: Instant,
-    /// The minimum delays of the current and previous batches. `samples` is the size of the current batch.
+    /// The minimum one-way delays of the current and previous batches. A full batch has `FILTER` samples.
     recent: [i32; 2],
+    /// Number of samples in the current batch.
     samples: u8,
-    /// Number of parts received since the loss rate was last evaluated. `lost` counts the lost ones.
+    /// Number of parts received since the loss rate was last evaluated.
     received: u32,
+    /// Number of parts lost since the loss rate was last evaluated.
     lost: u32,
     /// Time of the last multiplicative decrease.
     decreased_at: Instant,
@@ -120,12 +123,12 @@ impl FetchWindow {
         self.size > BURST * SCALE
     }
 
-    /// Records the RTT of a part that was requested only once, and returns its delay in excess of the target queueing
-    /// delay. `pings` is the RTT to the same member as measured by pings.
+    /// Records the RTT of a part that was requested only once, and returns how far the part's queueing delay exceeded
+    /// the target. `pings` is the RTT to the same member as measured by pings.
     pub(crate) fn record_rtt(&mut self, took: Duration, pings: Duration) -> Duration {
         let shortest = *self.round_trip.insert(self.round_trip.map_or(took, |shortest| shortest.min(took)));
-        // Cap the base RTT at the ping RTT. If this member became a source mid-transfer, all of its samples include
-        // queueing behind the data from other sources.
+        // Cap the base RTT at the ping RTT. If the partner began to supply parts in the middle of a transfer, all of
+        // its samples include time spent queued behind the parts from other partners.
         let shortest = shortest.min(pings);
         let least_target = Duration::from_micros(MIN_TARGET_DELAY as u64 * STAMP_MICROS as u64);
         took.saturating_sub(shortest + least_target.max(shortest / TARGETS_PER_ROUND_TRIP))
@@ -137,7 +140,7 @@ impl FetchWindow {
         round_trip * 4 / (5 * self.size / SCALE)
     }
 
-    /// Returns when to resume if pacing delays the next request.
+    /// Returns when the next request may be sent, or `None` if pacing does not delay it.
     pub(crate) fn pause(&self, now: Instant) -> Option<Instant> {
         let burst = self.interval() * BURST + PACING_SLACK;
         (self.is_large() && self.paced_until > now + burst).then(|| self.paced_until.saturating_sub(burst * 3 / 4))
@@ -282,7 +285,7 @@ mod tests {
 
     #[test]
     fn jitter_is_not_mistaken_for_queueing() {
-        // A node that has just started knows nothing of the jitter yet.
+        // The second case is a node that has just started, and has not measured the jitter yet.
         for (known, most) in [(RTT / 3, 60_000), (Duration::ZERO, 30_000)] {
             let mut rng = crate::random::Rng::new([1; 32]);
             let mut window = FetchWindow::new(Instant::ZERO, known);

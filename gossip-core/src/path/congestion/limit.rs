@@ -12,8 +12,8 @@ pub(crate) const PACKET: usize = 1200;
 const MIN_LIMIT: usize = 3 * PACKET;
 /// Delays below this are never treated as queueing.
 const MIN_QUEUE_MICROS: u32 = 8000;
-/// Upper bound on the jitter margin that a delay must exceed to count as queueing. If the measured jitter is higher
-/// than this value, the margin equals the jitter.
+/// A delay counts as queueing if it exceeds a margin of twice the jitter. The margin is capped at this value, or at the
+/// jitter itself if that is higher.
 ///
 /// The cap is needed on a low-bandwidth link, where each packet changes the queue by tens of milliseconds, which looks
 /// like jitter.
@@ -54,7 +54,8 @@ impl QueueSensor {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limit {
     bytes: usize,
-    /// Time of the last multiplicative decrease. Losses of packets sent before it do not trigger another.
+    /// Time of the last multiplicative decrease. Losing a packet that was sent before this time does not trigger
+    /// another such decrease.
     decreased_at: Option<Instant>,
 }
 
@@ -87,10 +88,9 @@ impl Limit {
 
     /// Shrinks the window after `len` bytes were lost. Losses are ignored unless `has_queue` indicates congestion.
     ///
-    /// If the lost packet was sent after the last multiplicative decrease, the window is set to 0.7 times the
-    /// smaller of itself and `in_flight`, which is CUBIC's factor (RFC 9438 §4.6). This happens at most once per
-    /// round trip. Each loss of an earlier packet subtracts another 0.7 times `len`. The window never falls below
-    /// `MIN_LIMIT`.
+    /// If the lost packet was sent after the last multiplicative decrease, the window is capped at `in_flight` and then
+    /// multiplied by 0.7, as in CUBIC (RFC 9438 §4.6). This happens at most once per round trip. If the packet was sent
+    /// earlier, the window only shrinks by 0.7 times `len`. The window never falls below `MIN_LIMIT`.
     pub(crate) fn on_loss(&mut self, now: Instant, sent_at: Instant, len: usize, in_flight: usize, has_queue: bool) {
         if !has_queue {
             return;

@@ -18,27 +18,28 @@
 //! | `fetch_window` | the one-way delay of parts, at the receiver | parts requested from one partner, to a queue of 10 ms or a tenth of the round trip | urgent messages wait behind large payloads |
 //! | `limit` | loss with queueing delay, anywhere on the path | direct datagrams and pushes to one member; parts from all partners; parts of large keys | a slow link at the receiver overflows, and competing TCP flows starve |
 //!
-//! The first two protect failure detection, and `Node::poll_transmit` applies them to every packet. The next three
-//! belong to broadcast, and usually act first because their delay targets are lower. `pacing` is the token bucket that
-//! enforces `max_bytes_per_second` and the rate chosen by `uplink`. Each `congestion/*` simulator scenario exercises
-//! the estimator that it is named after, and `cliffs/map-overload` exercises the backlog.
+//! The first two estimators protect failure detection, and `Node::poll_transmit` applies them to every packet. The next
+//! three belong to broadcast, and usually act first because their delay targets are lower. `pacing` is the token bucket
+//! that enforces `max_bytes_per_second` and the rate chosen by `uplink`. Each `congestion/*` simulator scenario
+//! exercises the estimator that it is named after, and `cliffs/map-overload` exercises `uplink::backlog`.
 //!
-//! The backlog in detail:
+//! `uplink::backlog` works as follows:
 //!
 //! - An unmeasured uplink is assumed to carry 200 kbit/s, and may queue 32 kB. Each response can at most quadruple the
 //!   estimate.
 //! - On a high-latency path, heavy traffic that causes no queueing also raises the estimate, so that a transfer can
 //!   ramp up.
-//! - Both queue limits shrink with the suspicion timeout (`suspicion.patience`), down to 125 ms and 13 kB for the
-//!   `local` preset.
-//! - A suspicion timeout below 2.5 s is extended to eight times the highest delay seen in the last 5 s, up to 2.5 s.
-//! - Jitter hides a short queue, so the limit grows by eight times the jitter of the idle path, up to 1.3 s.
+//! - The limits of 0.3 s and 32 kB shrink with the suspicion timeout (`suspicion.patience`), down to 125 ms and 13 kB
+//!   for the `local` preset.
+//! - Queueing extends a short suspicion timeout to eight times the highest delay seen in the last 5 s, but never
+//!   beyond 2.5 s.
+//! - Jitter hides a short queue, so eight times the idle path's jitter is added to the limit. The sum is at most 1.3 s.
 //! - Probing continues while packets are held back, so a wrong estimate is corrected within a few round trips.
 //! - An unanswered ping is assumed to be queued only until a later packet is acked.
 //! - A leaving member ignores the limit.
 //!
-//! The rate limit applies only at loads of at least 2 kB/s. If the queue persists after the node has slowed to a third
-//! of the rate that caused it, the bottleneck is elsewhere and the limit is lifted.
+//! `uplink` imposes a rate limit only if the node sends at least 2 kB/s. If the queue persists after the node has
+//! slowed to a third of the rate that caused it, the bottleneck is elsewhere and the limit is lifted.
 
 #[cfg(feature = "broadcast")]
 pub(crate) mod copy_time;

@@ -1,5 +1,6 @@
-//! A token bucket that limits the sending rate. It allows a burst of one second at `max_bytes_per_second`. When the
-//! uplink is congested, it allows only an eighth of a second, because the whole burst may end up in the uplink's queue.
+//! A token bucket that limits the sending rate. It normally allows a burst of one second's worth of
+//! `max_bytes_per_second`. When the uplink is congested, the burst is limited to an eighth of a second at the reduced
+//! rate, because all of it may end up in the uplink's queue.
 
 use core::time::Duration;
 
@@ -9,7 +10,7 @@ use crate::time::Instant;
 
 /// Rates are capped at this value, a few terabytes per second, to prevent overflow.
 const MAX_RATE: u64 = u64::MAX / (4 * BYTE);
-/// Tokens per byte, chosen so that bytes per second equal tokens per microsecond.
+/// Tokens per byte. With this value, a rate in bytes per second is also the number of tokens gained per microsecond.
 const BYTE: u64 = 1_000_000;
 /// A second in microseconds.
 const SECOND: u64 = 1_000_000;

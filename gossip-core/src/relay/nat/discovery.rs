@@ -40,8 +40,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Sends path probes to random live members to learn this node's address as they see it. The members that have
-    /// stopped responding cannot report that address if they are behind NAT too.
+    /// Sends path probes to random live members to learn this node's address as they see it. This node cannot rely on
+    /// the members that have stopped responding, because they cannot report the address if they are behind NAT too.
     pub(in crate::relay) fn request_observed_address(&mut self, cx: &mut Cx<'_, P>) {
         if self.nat.is_behind_nat || self.lossy_rounds(cx) > 0 || cx.now < self.budget.asked_for_address + CHECK_PAUSE {
             return;
@@ -85,7 +85,8 @@ impl<P: Peer> Relay<P> {
             candidates.extend(nat.former.iter().filter_map(|(id, _)| table.find(*id)));
             let contacts = table.signals.contacts.iter().filter_map(|(id, _)| table.find(*id));
             candidates.extend(self.recent_relays.iter().copied().chain(contacts).filter(|_| good < RELAYS));
-            // In a cloud, all members may be behind NAT and still be reachable at their observed addresses.
+            // Every other round, also consider members behind NAT. In a cloud, all members may be behind NAT and still
+            // be reachable at their observed addresses.
             let takes_hidden = good < RELAYS && round % 2 == 1;
             let is_observed = |row| advert(table, row).is_some_and(|advert| advert.observed::<P>().is_some());
             let is_open = |row| !self.is_behind_nat(table, row) || takes_hidden && is_observed(row);
@@ -99,7 +100,7 @@ impl<P: Peer> Relay<P> {
         for row in candidates {
             self.test_addresses(cx, row, flag::KEEP, round >= TRIGGER_ONLY_ROUNDS);
             // If some members already reach this node by datagram, try a stream connection only to the member that
-            // triggered discovery, because no other member can show that datagrams fail on some paths.
+            // triggered discovery. Its path is the only one on which datagrams appear to fail.
             let is_needed =
                 !self.nat.is_seen_at_own_address || self.nat.trigger == Some(row) && !self.is_behind_nat(cx.table, row);
             if by_stream && is_needed && cx.config.transport.stream.is_some() {

@@ -1,6 +1,6 @@
 //! Maintains relays for a node that is unreachable at its advertised address because it is behind NAT, has moved, or
-//! can make only outgoing connections. The node uses the two best members that it has found, and sends them keepalives
-//! to hold its NAT mappings open.
+//! can make only outgoing connections. The node uses the two best candidates that it has found as its relays, and sends
+//! them keepalives to hold its NAT mappings open.
 
 mod discovery;
 
@@ -21,23 +21,27 @@ use crate::protocol::Cx;
 use crate::time::{Instant, earliest};
 use crate::wire::relay::{Path, flag};
 
-/// The keepalive intervals for NAT mappings and for connections.
+/// Interval between keepalives to a relay, which hold this node's NAT mapping open.
 const KEEPALIVE: Duration = Duration::from_secs(5);
+/// Interval between the additional keepalives that hold a connection to a relay open.
 const STREAM_KEEPALIVE: Duration = Duration::from_secs(20);
-/// Number of missed keepalives after which a relay is ranked last. After `LOST_MISSES`, it is dropped.
+/// Number of consecutive unanswered keepalives after which a relay is ranked last.
 const SUSPECT_MISSES: u8 = 3;
+/// Number of consecutive unanswered keepalives after which a relay is dropped.
 const LOST_MISSES: u8 = 7;
 /// How long a replaced relay is kept for members that have not learned of the change yet.
 const GRACE: Duration = Duration::from_secs(20);
-/// Number of discovery rounds that probe only the member that triggered discovery, unless this node already knows that
-/// it is behind NAT. Connections are tried after `DATAGRAM_ROUNDS`, and a node that has never had a relay gives up
-/// after `MAX_FIRST_ROUNDS`.
+/// Number of initial discovery rounds that probe only the member that triggered discovery. A node that already knows
+/// that it is behind NAT probes other candidates from the start.
 const TRIGGER_ONLY_ROUNDS: u32 = 2;
+/// Number of discovery rounds after which a node that still has no relay also tries stream connections.
 const DATAGRAM_ROUNDS: u32 = 3;
+/// Number of discovery rounds after which a node that is looking for its first relay gives up.
 const MAX_FIRST_ROUNDS: u32 = 9;
-/// Minimum interval between health checks of the relays. `DISCOVERY_PAUSE` is the minimum interval between attempts to
-/// discover a first relay.
+/// Minimum interval between unscheduled health checks of a relay, and between requests for this node's observed
+/// address.
 const CHECK_PAUSE: Duration = Duration::from_millis(500);
+/// Minimum time from the end of one relay discovery until a member's probe can trigger the next.
 const DISCOVERY_PAUSE: Duration = Duration::from_secs(3);
 /// Changes to the relays are batched for this long before they are published in the profile.
 const PUBLISH_DELAY: Duration = Duration::from_millis(300);
@@ -60,7 +64,7 @@ pub(super) struct Nat<P> {
     /// Whether a member has responded to datagrams during this discovery, and observed this node at its advertised
     /// address.
     is_seen_at_own_address: bool,
-    /// The address that the driver configured, while this node advertises an observed address instead.
+    /// The address that the driver configured. It is set only while this node advertises an observed address instead.
     moved_from: Option<P>,
     publish_at: Option<Instant>,
 }
@@ -90,7 +94,7 @@ struct OwnRelay<P> {
     asked: Instant,
     due: Instant,
     stream_due: Instant,
-    /// When the relay last ranked among the best.
+    /// When the relay was last among the `RELAYS` best-ranked ones.
     wanted: Instant,
 }
 
@@ -138,8 +142,8 @@ impl<P: Peer> Nat<P> {
     }
 
     /// Whether this node needs relays because it is unreachable at its advertised address. It needs none if all its
-    /// relays can reach it there, even though they observe another address. In that case only its source address is
-    /// translated, as after joining through a load balancer.
+    /// relays can reach it at that address, even though its packets appear to come from another one. In that case only
+    /// its source address is translated, for example after joining through a load balancer.
     pub(super) fn needs_relays(&self) -> bool {
         let is_reached = !self.relays.is_empty() && self.relays.iter().all(|relay| relay.reaches_own_address);
         self.is_behind_nat && (!is_reached || self.moved_from.is_some() || self.is_stream_only)
@@ -212,8 +216,8 @@ impl<P: Peer> Relay<P> {
 
     /// Returns the body of the VIA section, which tells a packet's receiver how to reach this node behind NAT.
     ///
-    /// It is the short name of the best live relay, or 0 if there is none. Returns `None` if this node is not behind
-    /// NAT.
+    /// The body is the short name of the best live relay, or 0 if there is none. Returns `None` if this node is not
+    /// behind NAT.
     pub(crate) fn via(&self, table: &Table<P>) -> Option<u32> {
         let first = || self.nat.best().find(|relay| table.live_row(*relay).is_some());
         self.nat.is_behind_nat.then(|| first().map_or(0, |relay| table.row(relay).short()))
@@ -320,8 +324,9 @@ impl<P: Peer> Relay<P> {
         }
         let was_stream_only = core::mem::replace(&mut nat.is_stream_only, lane == Lane::Stream);
         if lane == Lane::Datagram && path.addr == cx.table.row(ME).addr && nat.moved_from.is_none() {
-            // Members behind the same NAT also observe the advertised address. Trust this observation only from a
-            // current or former relay, or from the member that triggered discovery.
+            // The member sees this node at its advertised address, which suggests that no relay is needed. However,
+            // members behind the same NAT see that address too. End discovery only if the member is a current or former
+            // relay, or is the one that triggered discovery.
             let is_former = nat.former.iter().any(|(id, _)| *id == member.id);
             let counts = nat.has(row) || nat.trigger == Some(row) || is_former;
             nat.relays.retain(|relay| relay.row != row && !was_stream_only);
@@ -413,8 +418,8 @@ impl<P: Peer> Relay<P> {
         if nat.needs_relays() {
             Advert::write(&mut hints, &names, observed);
         }
-        // If the transport hints are too large for the profile, the relay is advertised only in the VIA section of this
-        // node's packets.
+        // This fails if the hints are too large for the profile. The best relay is then advertised only in the VIA
+        // section of this node's packets.
         _ = membership.set_profile(cx, None, Some(&hints));
     }
 }

@@ -14,11 +14,12 @@ const MAX_MICROS_PER_BYTE: u64 = 40;
 const INITIAL_WEIGHT: u64 = 100;
 /// Averaging window in bytes. Weighting by size keeps many small samples from outweighing a large one.
 const AVERAGING_BYTES: u64 = 64 << 10;
-/// Above this queueing delay, the node sends only failure detection traffic. While the uplink's speed is unknown,
-/// `INITIAL_QUEUE_LIMIT` applies instead, which corresponds to 32 kB on the slowest uplink.
+/// Queueing delay above which the node sends only failure detection traffic. It applies once the uplink's speed is
+/// known.
 const QUEUE_LIMIT: Duration = Duration::from_millis(300);
+/// The queue limit while the uplink's speed is unknown. It corresponds to 32 kB on the slowest uplink.
 const INITIAL_QUEUE_LIMIT: Duration = Duration::from_millis(1300);
-/// The two queue limits shrink with the suspicion timeout, but only until the timeout reaches this minimum.
+/// The two queue limits shrink with the suspicion timeout. A timeout below this value does not shrink them further.
 const MIN_SUSPICION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The queue limit is extended by this multiple of the jitter. Jitter hides any shorter queue, so without the extension
 /// a fast uplink would be considered slow indefinitely.
@@ -32,7 +33,7 @@ const SPEED_LIFETIME: Duration = Duration::from_secs(10);
 const MAX_SPEEDUP: u32 = 4;
 /// If the uplink carries a load without queueing, its capacity is assumed to be this multiple of the load.
 const LOAD_HEADROOM: u64 = 4;
-/// Maximum interval over which the uplink's load is measured when there is no queueing.
+/// Maximum duration of a load measurement that may raise the speed estimate.
 const MAX_LOAD_TIME: Duration = Duration::from_secs(1);
 /// Queueing delays below this are indistinguishable from zero.
 const MIN_QUEUE_TIME: Duration = Duration::from_millis(5);
@@ -40,8 +41,9 @@ const MIN_QUEUE_TIME: Duration = Duration::from_millis(5);
 const PROBE_SPACING: u64 = 8000;
 /// Maximum number of outstanding probes.
 const MAX_PROBES: usize = 4;
-/// Caps on the modelled queue, which could otherwise grow without bound while there are no samples.
+/// Cap on the modelled queueing delay, which could otherwise grow without bound while there are no samples.
 const MAX_QUEUE_TIME: Duration = Duration::from_secs(4);
+/// Cap on the modelled queue's size in bytes.
 const MAX_QUEUE_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
@@ -55,13 +57,13 @@ pub(crate) struct Backlog {
     /// The RTT variation. It is measured only while the queue is short, because jitter raises the queue limit and a
     /// long queue would otherwise raise its own limit.
     jitter: Duration,
-    /// Decaying sum of the sampled delays in microseconds. `carried` is the corresponding sum of bytes, so the ratio of
-    /// the two is the time per byte.
+    /// Decaying sum of the sampled delays in microseconds.
     late: u64,
+    /// Decaying sum of the bytes that caused the sampled delays. `late / carried` is the time per byte.
     carried: u64,
     /// When the speed estimate expires.
     known_until: Instant,
-    /// Whether the last probe found a queue and barely raised the estimated speed.
+    /// Whether the last probe found a queue, and raised the estimated speed only slightly or not at all.
     is_steady: bool,
     /// Total bytes sent.
     total: u64,
@@ -202,8 +204,8 @@ impl Backlog {
         self.bytes(now) >= MIN_SAMPLE_BYTES
     }
 
-    /// Whether a probe is needed. While the queue is well below its limit, one probe every few packets is enough. More
-    /// would use much of the capacity of a socket with a low packet rate.
+    /// Whether a probe is needed. While the queue is well below its limit, one probe every few packets is enough. If
+    /// the socket can send only a few packets per second, more probes would use much of its capacity.
     pub(crate) fn needs_measuring(&self, now: Instant) -> bool {
         let is_fresh = self.is_steady && self.until <= self.known_until && self.total - self.left.1 < PROBE_SPACING;
         self.is_long(now) && !(is_fresh && self.until.since(now) < QUEUE_LIMIT / 4)
@@ -223,8 +225,8 @@ impl Backlog {
             return None;
         }
         if self.probes.len() == MAX_PROBES - 1 && self.probes[0].overtaken.is_none() {
-            // No probe has been acked, so either the first is still queued or all of them were lost. Assume that it is
-            // queued.
+            // No probe has been acked, so either the first is still queued or all of them were lost. Assume that the
+            // first is still queued.
             let first = self.probes[0];
             self.record_queue_delay(
                 now,
@@ -295,8 +297,8 @@ impl Backlog {
         let former_estimate = self.time_for(AVERAGING_BYTES);
         let time = self.time_for(probe.queued).max(least).min(most);
         let ((last, carried), left) = (self.left, probe.sent + time);
-        // Use the interval between two probes only if the queue never drained. Otherwise the interval reflects the
-        // offered load, not the capacity.
+        // Measure the speed from the interval between two probes only if the queue never drained in between. Otherwise
+        // the interval reflects the offered load, not the capacity.
         let was_empty = time.max(self.jitter) <= MIN_QUEUE_TIME;
         if was_empty || !self.is_continued(&probe) {
             self.measure(now, probe.queued, time);
@@ -304,8 +306,8 @@ impl Backlog {
             let (bytes, apart, spread) = (probe.total - carried, left.since(last), most.saturating_sub(least));
             self.measure(now, bytes, self.time_for(bytes).max(apart.saturating_sub(spread)).min(apart + spread));
         }
-        // Raise the speed estimate from the observed load only on a high-latency path. On other paths, acks arrive
-        // often enough to raise it in time.
+        // Raise the speed estimate from the observed load only on a high-latency path. On a low-latency path, probes
+        // are acked often enough to raise the estimate before it throttles a transfer.
         let is_long_path = now.since(probe.sent) > QUEUE_LIMIT / 4;
         if cfg!(feature = "broadcast") && is_long_path && most <= MIN_QUEUE_TIME + self.jitter * 2 {
             self.carried_without_queue(now, probe.total.saturating_sub(carried), left.since(last), former_estimate);

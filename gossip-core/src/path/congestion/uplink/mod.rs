@@ -14,8 +14,8 @@ use crate::time::{Instant, micros};
 
 /// Queueing delay up to this value is tolerated, as RFC 6817 §2.5 allows.
 const TOLERATED_DELAY: Duration = Duration::from_millis(100);
-/// Number of RTT samples per evaluation. The lowest delay among them is attributed to queueing, and anything above it
-/// to jitter.
+/// Number of RTT samples per *evaluation*, a periodic check for a queue. The lowest delay among the samples is
+/// attributed to queueing, and anything above it to jitter.
 const SAMPLES_PER_EVALUATION: u8 = 8;
 /// If the queueing delay is above this value, an evaluation needs only half of `SAMPLES_PER_EVALUATION` samples.
 const LONG_DELAY: Duration = Duration::from_millis(300);
@@ -29,8 +29,9 @@ const BASE_RTT_PERIOD: Duration = Duration::from_secs(20);
 const MIN_RATE: u64 = 4096;
 /// Number of peers whose base RTT is tracked.
 const PEERS: usize = 16;
-/// Number of checkpoints of the total bytes sent. They are at least `CHECKPOINT_INTERVAL` apart.
+/// Number of checkpoints kept. Each records the total bytes sent so far, for measuring past sending rates.
 const CHECKPOINTS: usize = 64;
+/// Minimum interval between checkpoints.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(250);
 /// The suspicion timeout is extended to this multiple of the highest recent queueing delay, up to
 /// [`MAX_EXTENDED_TIMEOUT`].
@@ -80,8 +81,9 @@ struct QueueSample {
 struct UplinkLimit {
     bytes_per_second: u64,
     since: Instant,
-    /// Smoothed uplink capacity in bytes per second. `initial_capacity` is the first measurement.
+    /// Smoothed uplink capacity in bytes per second.
     capacity: u64,
+    /// The capacity that was measured when the limit was imposed.
     initial_capacity: u64,
     /// The first sample taken after this node slowed to below a third of `initial_capacity`. If the delay does not fall
     /// from there, the queue is not in this node's uplink.
@@ -100,14 +102,17 @@ pub(crate) struct ProbedPeer {
 #[derive(Debug)]
 pub(crate) struct Uplink {
     peers: [Option<BaseRtt>; PEERS],
-    /// Number of samples since the last evaluation. The next three fields hold their total delay, a bit mask of their
-    /// peers, and the sample with the lowest delay.
+    /// Number of samples since the last evaluation.
     answers: u8,
+    /// The total delay of the samples since the last evaluation.
     delays: Duration,
+    /// The peers that have provided a sample since the last evaluation, as a bit mask of indices into `peers`.
     answered: u16,
+    /// The sample with the lowest delay since the last evaluation.
     shortest: Option<QueueSample>,
     evaluated_at: Instant,
-    /// The baseline for an evaluation's minimum delay: the part that is due to jitter, and not to this node's queue.
+    /// The minimum delay that an evaluation typically finds even if this node's uplink has no queue, for example
+    /// because of jitter.
     usual: Duration,
     /// The jitter: a moving average of how far the mean delay of an evaluation exceeds its minimum delay.
     pub(crate) jitter: Duration,
@@ -115,8 +120,9 @@ pub(crate) struct Uplink {
     longest: (Duration, Instant),
     /// The queueing delay found by the last evaluation, if any.
     queue: Option<QueueSample>,
-    /// A ring buffer of checkpoints of the total bytes sent. `newest` is the index of the latest.
+    /// A ring buffer of checkpoints of the total bytes sent.
     sent: [(Instant, u64); CHECKPOINTS],
+    /// The index of the latest checkpoint in `sent`.
     newest: usize,
     total: u64,
     limit: Option<UplinkLimit>,
@@ -233,7 +239,7 @@ impl Uplink {
     }
 
     /// Handles an ack, and returns whether it belongs to a queue probe. `round_trip` is the peer's usual RTT, and
-    /// `timeout` is its upper bound without queueing.
+    /// `timeout` is the highest RTT expected without queueing.
     pub(crate) fn handle_probe_ack(
         &mut self,
         now: Instant,
@@ -372,21 +378,26 @@ mod tests {
 
     /// A node that sends packets of 500 bytes to four peers over an uplink, for a minute.
     struct Trial {
-        /// The offered load in bytes per second. `rate` is the uplink's capacity.
+        /// The offered load in bytes per second.
         load: u64,
+        /// The uplink's capacity in bytes per second.
         rate: u64,
-        /// Maximum jitter in milliseconds, and the delay that is added to all answers after the twentieth second.
+        /// Maximum jitter in milliseconds.
         jitter: usize,
+        /// The delay in milliseconds that a remote queue adds to all responses after the first 20 seconds.
         elsewhere: u64,
     }
 
-    /// Results of the second half: mean and longest queue in milliseconds, bytes sent per second, and milliseconds with
-    /// a limit.
+    /// Measurements from the second half of a trial.
     #[derive(Debug)]
     struct Outcome {
+        /// The mean queueing delay in milliseconds.
         mean: u64,
+        /// The highest queueing delay in milliseconds.
         longest: u64,
+        /// Bytes sent per second.
         sent: u64,
+        /// How long a rate limit was in effect, in milliseconds.
         limited: u64,
     }
 
