@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::crypto::{Realm, Secret};
-use super::list::{Grant, Head, List};
+use super::list::{Grant, List, ListHead};
 use super::message::PIECE_LEN;
 use crate::lane::Lane;
 use crate::seal::cipher::Key;
@@ -21,7 +21,7 @@ const MAX_RETRIES: u8 = 10;
 const MAX_SOURCES: usize = 4;
 
 pub(super) struct Fetch<P> {
-    pub(super) head: Head,
+    pub(super) head: ListHead,
     pub(super) list_key: Key,
     pub(super) retry_at: Instant,
     key: Secret,
@@ -37,7 +37,7 @@ pub(super) struct Fetch<P> {
 impl<P: Clone + PartialEq> Fetch<P> {
     /// Starts a download. The caller must have verified the header's signature, because this allocates a buffer of the
     /// length given in the header.
-    pub(super) fn new(realm: &Realm, now: Instant, head: Head, key: Secret) -> Self {
+    pub(super) fn new(realm: &Realm, now: Instant, head: ListHead, key: Secret) -> Self {
         let len = head.body_len as usize;
         let pieces = len.div_ceil(PIECE_LEN);
         Self {

@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use super::card::{Card, Entry, InviteClaims};
 use super::crypto::{Purpose, Realm, Secret, Signature, key_hash, signer};
-use super::list::{Body, Grant, Head, List};
+use super::list::{Body, Grant, List, ListHead};
 use super::{AccessError, InviteId};
 use crate::identity::NodeId;
 use crate::seal::{KeyPair, Keyring};
@@ -31,7 +31,7 @@ pub struct Ticket {
     pub(super) claims: InviteClaims,
     pub(super) by_admin: Signature,
     /// The header of the initial access list. Only the founding invite, which bootstraps the cluster, has it.
-    pub(super) first: Option<Head>,
+    pub(super) first: Option<ListHead>,
 }
 
 impl Ticket {
@@ -113,7 +113,7 @@ impl Invite {
                 CLUSTER => invite.cluster = String::from_utf8(field.to_vec()).ok()?,
                 CONTACT => invite.contacts.push(String::from_utf8(field.to_vec()).ok()?),
                 TICKET => invite.ticket = Some(Ticket::read(&mut Cursor::new(field))?),
-                FIRST_HEAD => invite.ticket.as_mut()?.first = Some(Head::read(&mut Cursor::new(field))?),
+                FIRST_HEAD => invite.ticket.as_mut()?.first = Some(ListHead::read(&mut Cursor::new(field))?),
                 _ => {}
             }
             rest = tail;
@@ -132,7 +132,7 @@ impl Invite {
         if !is_signed || KeyPair::new(&ticket.secret).id() != ticket.id() {
             return Err(AccessError::DamagedInvite);
         }
-        let first_grant = |head: &Head| {
+        let first_grant = |head: &ListHead| {
             let key = self.keyring.expose().flatten().find(|key| key_hash(key) == head.key && head.is_valid(&realm))?;
             Some(Grant { list: List::new(head.clone(), Body::default().encode())?, key: Secret::new(*key) })
         };
@@ -148,7 +148,7 @@ impl Invite {
     pub fn expose(&self) -> Result<Zeroizing<String>, AccessError> {
         let encode = |it: &Ticket| Zeroizing::new([&it.secret[..], &it.claims.encode(), &it.by_admin].concat());
         let ticket = self.ticket.as_ref().map(encode);
-        let first = self.ticket.as_ref().and_then(|ticket| ticket.first.as_ref()).map(Head::encode);
+        let first = self.ticket.as_ref().and_then(|ticket| ticket.first.as_ref()).map(ListHead::encode);
 
         let mut fields: Vec<(u8, &[u8])> = self.contacts.iter().map(|contact| (CONTACT, contact.as_bytes())).collect();
         fields.extend((!self.cluster.is_empty()).then_some((CLUSTER, self.cluster.as_bytes())));

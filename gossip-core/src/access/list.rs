@@ -19,7 +19,7 @@ pub(super) const MAX_HISTORY: usize = 256;
 const CLOCK_TOLERANCE: u32 = 3600;
 
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct ListHead {
     pub(super) number: u32,
     /// When the list was signed, as a Unix time in seconds.
     pub(super) date: u32,
@@ -29,7 +29,7 @@ pub(super) struct Head {
     signature: Signature,
 }
 
-impl Head {
+impl ListHead {
     fn signed_part(&self) -> Vec<u8> {
         let numbers = [self.number, self.date, self.body_len].map(u32::to_be_bytes);
         [numbers.as_flattened(), &self.key, &self.body].concat()
@@ -109,7 +109,7 @@ pub(super) fn read_identity(rest: &mut Cursor<'_>) -> Option<Identity> {
 
 #[derive(Clone)]
 pub(super) struct List {
-    pub(super) head: Head,
+    pub(super) head: ListHead,
     pub(super) body: Body,
     /// The encoded body.
     pub(super) bytes: Vec<u8>,
@@ -119,14 +119,15 @@ impl List {
     pub(super) fn sign(realm: &Realm, admin: &KeyPair, number: u32, date: u32, key: &[u8; 32], body: Body) -> Self {
         let bytes = body.encode();
         let body_len = bytes.len() as u32;
-        let mut head = Head { number, date, key: key_hash(key), body_len, body: hash(&[&bytes]), signature: [0; 96] };
+        let mut head =
+            ListHead { number, date, key: key_hash(key), body_len, body: hash(&[&bytes]), signature: [0; 96] };
         head.signature = realm.sign(admin, Purpose::List, &head.signed_part());
         Self { head, body, bytes }
     }
 
     /// Decodes a list from its header and body. Returns `None` if the bytes do not match the header. The caller must
     /// verify the header's signature.
-    pub(super) fn new(head: Head, bytes: Vec<u8>) -> Option<Self> {
+    pub(super) fn new(head: ListHead, bytes: Vec<u8>) -> Option<Self> {
         let body = (hash(&[&bytes]) == head.body).then(|| Body::read(&mut Cursor::new(&bytes)))??;
         Some(Self { head, body, bytes })
     }
@@ -136,13 +137,13 @@ impl List {
     }
 
     pub(super) fn read(rest: &mut Cursor<'_>) -> Option<Self> {
-        let head = Head::read(rest)?;
+        let head = ListHead::read(rest)?;
         let bytes = rest.bytes(head.body_len as usize)?.to_vec();
         Self::new(head, bytes)
     }
 
     /// Whether this is the list with the given header, or one of its successors.
-    pub(super) fn covers(&self, head: &Head) -> bool {
+    pub(super) fn covers(&self, head: &ListHead) -> bool {
         self.knows(&head.key) || self.head.number.saturating_sub(head.number) as usize > MAX_HISTORY
     }
 

@@ -13,7 +13,7 @@ use gossip_collections::Cursor;
 use super::Refusal;
 use super::card::{Card, read_u32};
 use super::crypto::{KeyHash, Signature, WrappedKey};
-use super::list::Head;
+use super::list::ListHead;
 
 /// Length of the pieces in which an access list's body is downloaded. A packet with one piece fits into the smallest
 /// allowed `transport.datagram_mtu`.
@@ -48,8 +48,8 @@ impl Ask {
 #[derive(Clone, PartialEq)]
 pub(super) enum Answer {
     Same,
-    Refuse(Head, Refusal),
-    Give(Head, WrappedKey),
+    Refuse(ListHead, Refusal),
+    Give(ListHead, WrappedKey),
 }
 
 #[derive(Clone, PartialEq)]
@@ -84,8 +84,8 @@ impl<'a> Message<'a> {
                 signature: rest.array()?,
             }),
             SAME => Self::Answer(rest.array()?, Answer::Same),
-            REFUSE => Self::Answer(rest.array()?, Answer::Refuse(Head::read(rest)?, read_refusal(rest)?)),
-            GIVE => Self::Answer(rest.array()?, Answer::Give(Head::read(rest)?, rest.array()?)),
+            REFUSE => Self::Answer(rest.array()?, Answer::Refuse(ListHead::read(rest)?, read_refusal(rest)?)),
+            GIVE => Self::Answer(rest.array()?, Answer::Give(ListHead::read(rest)?, rest.array()?)),
             FETCH => Self::Fetch(read_u32(rest).filter(|_| rest.bytes(PIECE_LEN).is_some())?),
             PIECE => Self::Piece(read_u32(rest)?, rest.bytes(fields.len() - 4)?),
             _ => return None,

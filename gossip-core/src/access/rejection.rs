@@ -16,7 +16,7 @@
 
 use super::crypto::KeyHash;
 use super::exchange::PacketContext;
-use super::list::{Head, List};
+use super::list::{List, ListHead};
 use super::state::Access;
 use super::{Refusal, unix_seconds};
 use crate::lane::Lane;
@@ -24,7 +24,7 @@ use crate::peer::Peer;
 
 /// Records the newest access list under which a member has refused to give this node the cluster key.
 pub(super) struct Rejection<P> {
-    head: Head,
+    head: ListHead,
     sender: (P, Lane),
     /// The key that this node had when it was last refused, or zeros if it had none.
     refused_key: KeyHash,
@@ -33,7 +33,7 @@ pub(super) struct Rejection<P> {
 impl<P: Peer> Access<P> {
     /// Handles a member's refusal to share the cluster key. `head` is the header of that member's access list, and the
     /// caller has verified its signature.
-    pub(super) fn handle_refusal(&mut self, context: &PacketContext<'_, P>, head: Head, refusal: Refusal) {
+    pub(super) fn handle_refusal(&mut self, context: &PacketContext<'_, P>, head: ListHead, refusal: Refusal) {
         if self.list().is_some_and(|own| own.head.number >= head.number) {
             return;
         }
@@ -54,7 +54,7 @@ impl<P: Peer> Access<P> {
     }
 
     /// Whether a refusal holds even if its sender's clock is wrong. `unix_secs` is this node's Unix time in seconds.
-    fn is_conclusive(&self, head: &Head, refusal: Refusal, unix_secs: u32) -> bool {
+    fn is_conclusive(&self, head: &ListHead, refusal: Refusal, unix_secs: u32) -> bool {
         match refusal {
             Refusal::Closed => true,
             Refusal::Expired => (1..=head.date.max(unix_secs)).contains(&self.card.entry.invite.expires),

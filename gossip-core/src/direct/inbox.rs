@@ -90,7 +90,7 @@ impl Inbox {
     pub(super) fn take<P>(&mut self, cx: &mut Cx<'_, P>, from: Identity, port: u8, data: &[u8]) -> bool {
         let room = &mut self.capacities[usize::from(port)];
         let is_refusing = self.closed[usize::from(port)] || self.unsaved.refuses(port);
-        if *room == 0 || is_refusing || !cx.events.has_room(Kind::Direct, data.len()) {
+        if *room == 0 || is_refusing || !cx.events.has_capacity(Kind::Direct, data.len()) {
             cx.stats.direct_refused += 1;
             return false;
         }

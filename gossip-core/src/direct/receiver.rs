@@ -219,7 +219,7 @@ impl Receiver {
         let limits = [max_in_flight.max(INITIAL_LIMIT).min(self.limit.bytes()), max_in_flight];
         // On a saturated uplink, prioritise small messages so that, for example, a consensus vote is not delayed for
         // seconds. Otherwise preserve the send order.
-        let is_uplink_full = cx.uplink.backlog.has_room_at() > cx.now || cx.uplink.limit(cx.now).is_some();
+        let is_uplink_full = cx.uplink.backlog.has_capacity_at() > cx.now || cx.uplink.limit(cx.now).is_some();
         for at in 0..self.messages.len() {
             let Some(message) = self.messages[at].as_ref().filter(|it| it.stage == Stage::Waiting) else { continue };
             let lane = message.lane;

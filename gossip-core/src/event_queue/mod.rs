@@ -119,18 +119,18 @@ impl<P> EventQueue<P> {
     /// Queues an event, or counts it as lost.
     pub fn push(&mut self, event: Event<P>) {
         let (kind, content) = Kind::of(&event);
-        let has_room = self.has_room(kind, content);
+        let has_capacity = self.has_capacity(kind, content);
         #[cfg(feature = "broadcast")]
         if let Event::Broadcast(message) = &event {
             let max_bytes = if self.is_within_budget(kind, content) { self.limits.burst_bytes } else { 0 };
-            if !self.unread.admit(self.now, content, has_room, max_bytes) {
+            if !self.unread.admit(self.now, content, has_capacity, max_bytes) {
                 self.accounts[kind as usize].is_shedding = true;
                 return self.lose(kind, 1).attribute(kind::hash_of(message.topic()), 1);
             }
             return self.append(kind, Some(event), content);
         }
 
-        if has_room {
+        if has_capacity {
             self.append(kind, Some(event), content);
         } else {
             self.accounts[kind as usize].is_shedding = true;
@@ -152,7 +152,7 @@ impl<P> EventQueue<P> {
     /// Adds a membership change to the batch at the tail of the queue, replacing any earlier change for the same member
     /// in that batch.
     pub(crate) fn push_member(&mut self, event: MemberEvent<P>, place: &mut BatchPlace) {
-        let has_room = self.has_room(Kind::Members, change_bytes::<P>());
+        let has_capacity = self.has_capacity(Kind::Members, change_bytes::<P>());
         if let Some(Entry { event: Some(Event::Members(batch)), weight, .. }) = self.entries.back_mut() {
             if let Some(earlier) = batch.get_mut(place.0 as usize).filter(|earlier| earlier.id == event.id) {
                 // A metadata update must not replace an earlier change that reports that the member joined or departed.
@@ -161,7 +161,7 @@ impl<P> EventQueue<P> {
                 *earlier = MemberEvent { change, ..event };
                 return;
             }
-            if has_room {
+            if has_capacity {
                 *place = BatchPlace(*weight);
                 *weight += 1;
                 batch.push(event);
@@ -210,7 +210,7 @@ impl<P> EventQueue<P> {
     }
 
     /// Whether the queue would accept an event whose content has the given size in bytes.
-    pub(crate) fn has_room(&self, kind: Kind, content: usize) -> bool {
+    pub(crate) fn has_capacity(&self, kind: Kind, content: usize) -> bool {
         let Account { events, bytes, is_shedding, .. } = self.accounts[kind as usize];
         let is_below_limit = if is_shedding { events <= self.limits.events / 2 } else { events < self.limits.events };
         let is_burst = || self.is_prompt() && bytes < self.limits.burst_bytes >> u8::from(is_shedding);
@@ -349,7 +349,7 @@ mod tests {
         let changes = |event| if let Event::Members(changes) = event { changes.len() } else { 1 };
         let told: vec::Vec<usize> = core::iter::from_fn(|| events.pop()).map(changes).collect();
         assert_eq!(told, [3, 1, 3, 1, 3, 1, 3, 1, 3, 1, 1, 1, 1, 1], "16 changes, their loss, and 7 other events");
-        assert!(events.has_room(Kind::Members, 0));
+        assert!(events.has_capacity(Kind::Members, 0));
     }
 
     #[test]

@@ -269,8 +269,9 @@ impl<P: Peer> Membership<P> {
     /// An unknown sender is recorded so that this node can send it a join request later. If this node considers the
     /// sender down, it notifies the sender.
     fn compare_tables(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
-        let has_room = cx.table.live().len() < cx.config.membership.max_members;
-        let is_new = from.row.map_or(has_room, |index| cx.table.row(index).member.generation < from.sender.generation);
+        let has_capacity = cx.table.live().len() < cx.config.membership.max_members;
+        let is_new =
+            from.row.map_or(has_capacity, |index| cx.table.row(index).member.generation < from.sender.generation);
         if self.is_running() && is_new {
             self.joining.notice(cx.now, &cx.config.membership, from.sender, from.addr);
         }

@@ -221,7 +221,7 @@ impl<P: Peer> Node<P> {
     /// ignores the queue, because it has little time to hand over its writes and it no longer matters if its pings are
     /// delayed.
     fn is_uplink_full(&self) -> bool {
-        self.membership.accepts_commands() && self.shared.now < self.shared.uplink.backlog.has_room_at()
+        self.membership.accepts_commands() && self.shared.now < self.shared.uplink.backlog.has_capacity_at()
     }
 
     /// Returns when to measure the uplink's queue again, if a full queue is blocking packets. Overestimating the queue
@@ -234,15 +234,15 @@ impl<P: Peer> Node<P> {
     #[inline]
     pub(super) fn next_transmit_at(&self) -> Option<Instant> {
         let Shared { pacing, uplink, now, .. } = &self.shared;
-        let has_room_at = uplink.backlog.has_room_at();
-        let is_unblocked = !pacing.is_short() && has_room_at <= *now;
+        let has_capacity_at = uplink.backlog.has_capacity_at();
+        let is_unblocked = !pacing.is_short() && has_capacity_at <= *now;
         if is_unblocked || !self.has_intents() {
             return None;
         }
         earliest([
             pacing.poll_timeout(self.membership.has_urgent() || self.relay.has_urgent()),
             // No timer is needed if the uplink already has capacity.
-            Some(has_room_at).filter(|at| at > now),
+            Some(has_capacity_at).filter(|at| at > now),
             self.next_uplink_probe_at().filter(|at| at > now),
         ])
     }

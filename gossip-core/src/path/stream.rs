@@ -88,7 +88,7 @@ impl Stream {
 
     /// Whether the stream has recently been unresponsive, so that its frames should be sent as datagram fragments
     /// instead.
-    pub(crate) fn is_doubted(&self, now: Instant) -> bool {
+    pub(crate) fn is_unresponsive(&self, now: Instant) -> bool {
         now < self.fragment_until
     }
 }
@@ -112,7 +112,7 @@ impl Stream {
         if now < self.failed_until {
             return false;
         }
-        now >= self.silent_until && !self.is_doubted(now)
+        now >= self.silent_until && !self.is_unresponsive(now)
     }
 }
 
@@ -162,9 +162,9 @@ mod tests {
         let mut stream = Stream::default();
         stream.handle_unanswered(at(10));
         stream.handle_unanswered(at(12));
-        assert!(stream.is_doubted(at(14)));
+        assert!(stream.is_unresponsive(at(14)));
         stream.handle_tested();
-        assert!(!stream.is_doubted(at(14)));
+        assert!(!stream.is_unresponsive(at(14)));
     }
 
     #[test]

@@ -33,7 +33,7 @@ impl<P: Peer> Relay<P> {
         }
         let is_relayed = matches!(self.next_hop(cx.table, cx.now, row, Lane::Datagram), NextHop::Relay(_));
         let stream = cx.table.stream_mut(row);
-        if is_relayed && stream.is_doubted(cx.now) {
+        if is_relayed && stream.is_unresponsive(cx.now) {
             // The frames were already being sent through the relay as fragments, and were still lost. No connection
             // test will end the fragmentation, because relayed paths are never tested, so switch back to the stream
             // lane now.

@@ -203,9 +203,9 @@ impl<P: Peer> Relay<P> {
     pub(crate) fn queue_deferred(&mut self, now: Instant, envelope: Envelope<P>, bytes: &[u8]) -> bool {
         self.wake(now + SWEEP);
         self.unpolled[Lane::Datagram as usize] = Some(now);
-        let (is_own, has_room) = (envelope.is_own_frame, self.deferred.push(envelope, bytes));
-        self.own_fragments += usize::from(is_own && has_room);
-        has_room
+        let (is_own, has_capacity) = (envelope.is_own_frame, self.deferred.push(envelope, bytes));
+        self.own_fragments += usize::from(is_own && has_capacity);
+        has_capacity
     }
 
     /// Dequeues the oldest deferred payload into `bytes`.
@@ -260,8 +260,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Runs the due timers. `has_room` indicates that the uplink has capacity for packets other than probes.
-    pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, has_room: bool) {
+    /// Runs the due timers. `has_capacity` indicates that the uplink has capacity for packets other than probes.
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, has_capacity: bool) {
         self.unpolled = [None; 2];
         if self.timer.take_if(|timer| *timer <= cx.now).is_none() || !membership.accepts_commands() {
             return;
@@ -272,9 +272,9 @@ impl<P: Peer> Relay<P> {
             self.reassembler.expire(cx.now);
             [&mut self.urgent, &mut self.frames].into_iter().for_each(Queue::shrink);
             self.deferred.shrink();
-            self.sweep(cx, has_room);
+            self.sweep(cx, has_capacity);
         }
-        let next = [self.run_searches(cx, has_room), self.maintain_relays(cx, membership)];
+        let next = [self.run_searches(cx, has_capacity), self.maintain_relays(cx, membership)];
         let has_state = !self.routes.is_empty() || !self.joining.is_empty() || self.has_packets();
         self.timer = earliest([next[0], next[1], has_state.then_some(self.sweep_at)]);
         self.active = self.timer.is_some() || self.has_seen_nat;

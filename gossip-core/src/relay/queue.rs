@@ -55,12 +55,12 @@ impl<P> Queue<P> {
 
     /// Appends a packet. Returns false if the queue is full.
     pub(crate) fn push(&mut self, to: P, packet: &[u8]) -> bool {
-        let has_room = self.bytes.len() - self.start + packet.len() <= self.max_bytes;
-        if has_room {
+        let has_capacity = self.bytes.len() - self.start + packet.len() <= self.max_bytes;
+        if has_capacity {
             self.bytes.extend_from_slice(packet);
             self.packets.push_back((to, packet.len()));
         }
-        has_room
+        has_capacity
     }
 
     /// Passes the oldest packet to `take`, and removes it.
@@ -99,11 +99,11 @@ impl Bucket {
     /// packets, so that a large transfer cannot starve probes and make its endpoints appear down.
     pub(super) fn take(&mut self, now: Instant, len: usize, rate: u64) -> bool {
         let reach = Duration::from_millis(if len <= SMALL { 1000 } else { 750 });
-        let has_room = rate > 0 && self.0.debt(now) < reach;
-        if has_room {
+        let has_capacity = rate > 0 && self.0.debt(now) < reach;
+        if has_capacity {
             let cost = Duration::from_micros(len.max(SMALL) as u64 * 1_000_000 / rate);
             self.0.spend(now, cost);
         }
-        has_room
+        has_capacity
     }
 }

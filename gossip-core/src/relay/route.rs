@@ -314,7 +314,7 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Drops routing state that is no longer needed, and retries some direct paths.
-    pub(super) fn sweep(&mut self, cx: &mut Cx<'_, P>, has_room: bool) {
+    pub(super) fn sweep(&mut self, cx: &mut Cx<'_, P>, has_capacity: bool) {
         let (table, now) = (&*cx.table, cx.now);
         self.routes.retain(|row, routes| {
             let is_behind_nat =
@@ -326,7 +326,7 @@ impl<P: Peer> Relay<P> {
                     || routes.search.is_recent(now)
                     || now.since(routes.used) < IDLE * (1 + u32::from(is_behind_nat)))
         });
-        if has_room {
+        if has_capacity {
             self.retry_oldest(cx);
             self.backup_search(cx);
             self.probe_streams(cx);

@@ -111,7 +111,7 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Runs the rounds that are due, and returns the time of the next one.
-    pub(super) fn run_searches(&mut self, cx: &mut Cx<'_, P>, has_room: bool) -> Option<Instant> {
+    pub(super) fn run_searches(&mut self, cx: &mut Cx<'_, P>, has_capacity: bool) -> Option<Instant> {
         let (mut searched, mut timer) = (core::mem::take(&mut self.searched), None);
         searched.retain(|row| {
             let Some((round, mut at)) = self.routes_of(cx.table, *row).and_then(|routes| routes.search.next) else {
@@ -128,7 +128,7 @@ impl<P: Peer> Relay<P> {
                 };
                 at = now + wait * *waits;
                 search.next = Some((round + 1, at));
-                self.run_round(cx, *row, round, has_room);
+                self.run_round(cx, *row, round, has_capacity);
             }
             timer = earliest([timer, Some(at)]);
             true
@@ -137,7 +137,7 @@ impl<P: Peer> Relay<P> {
         timer
     }
 
-    fn run_round(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, round: usize, has_room: bool) {
+    fn run_round(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, round: usize, has_capacity: bool) {
         let flags = if self.routes_mut(cx, row).search.is_own { flag::SEARCH } else { 0 };
         self.test_addresses(cx, row, 0, round > 0);
         let Some(round) = round.checked_sub(self.lossy_rounds(cx)) else { return };
@@ -155,7 +155,7 @@ impl<P: Peer> Relay<P> {
             // a member that they consider down, so the member could learn of that only over the direct path.
             self.routes_mut(cx, row).route.via = None;
         }
-        if has_room && !is_named && matches!(round, 1 | 2) {
+        if has_capacity && !is_named && matches!(round, 1 | 2) {
             self.probe_untested(cx, row, &relays, flags);
         }
         if round == 2 && cx.config.transport.stream.is_some() && cx.table.takes_frames(row, cx.now) {

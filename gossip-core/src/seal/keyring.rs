@@ -104,7 +104,7 @@ impl Keyring {
                     Ok(key) => Line::Key(key),
                     Err(mistake) => return wrong(mistake),
                 },
-                _ => return wrong(Mistake::Unknown),
+                _ => return wrong(ParseErrorKind::Unknown),
             };
             keyring.push(number, line)?;
         }
@@ -125,10 +125,10 @@ impl Keyring {
 
     fn push(&mut self, number: usize, line: Line) -> Result<(), KeyringError> {
         if self.find(line.mark()).is_some() {
-            return Err(KeyringError { line: number, mistake: Mistake::Repeated });
+            return Err(KeyringError { line: number, mistake: ParseErrorKind::Repeated });
         }
         if self.lines.len() == MAX_LINES {
-            return Err(KeyringError { line: number, mistake: Mistake::TooMany });
+            return Err(KeyringError { line: number, mistake: ParseErrorKind::TooMany });
         }
         self.lines.push(line);
         Ok(())
@@ -137,7 +137,7 @@ impl Keyring {
     fn finish(&self) -> Result<Self, KeyringError> {
         // Clone to drop the spare capacity, because shrinking in place could leave a copy of the keys in memory.
         if self.lines.is_empty() {
-            Err(KeyringError { line: 0, mistake: Mistake::Empty })
+            Err(KeyringError { line: 0, mistake: ParseErrorKind::Empty })
         } else {
             Ok(Self { lines: self.lines.clone() })
         }
@@ -224,9 +224,9 @@ pub(super) fn read_secret(digits: &str) -> Option<Zeroizing<[u8; 32]>> {
     Some(bytes)
 }
 
-fn read_key(id: &str, digits: &str) -> Result<Key, Mistake> {
-    let key = Key::new(&*read_secret(digits).ok_or(Mistake::Digits)?);
-    if format!("{}", key.id()).eq_ignore_ascii_case(id) { Ok(key) } else { Err(Mistake::Typing) }
+fn read_key(id: &str, digits: &str) -> Result<Key, ParseErrorKind> {
+    let key = Key::new(&*read_secret(digits).ok_or(ParseErrorKind::Digits)?);
+    if format!("{}", key.id()).eq_ignore_ascii_case(id) { Ok(key) } else { Err(ParseErrorKind::Typing) }
 }
 
 /// The value of a hexadecimal digit.
@@ -239,11 +239,11 @@ fn value(digit: u8) -> u8 {
 pub struct KeyringError {
     /// The line number, starting at 1, or 0 if the error concerns the whole file.
     pub line: usize,
-    mistake: Mistake,
+    mistake: ParseErrorKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mistake {
+enum ParseErrorKind {
     Unknown,
     Digits,
     Typing,
@@ -258,14 +258,14 @@ impl fmt::Display for KeyringError {
             write!(f, "line {}: ", self.line)?;
         }
         f.write_str(match self.mistake {
-            Mistake::Unknown => "expected `gossip-key-1 ID KEY` or `unsealed`",
-            Mistake::Digits => "a key has 64 hexadecimal digits",
-            Mistake::Typing => "the key does not fit its id, so one of them has a typing error",
-            Mistake::Repeated => {
+            ParseErrorKind::Unknown => "expected `gossip-key-1 ID KEY` or `unsealed`",
+            ParseErrorKind::Digits => "a key has 64 hexadecimal digits",
+            ParseErrorKind::Typing => "the key does not fit its id, so one of them has a typing error",
+            ParseErrorKind::Repeated => {
                 "a line above has the same key, or one whose id begins alike; remove it or make a new key"
             }
-            Mistake::TooMany => "a keyring has at most 4 lines; remove those that no member needs",
-            Mistake::Empty => "the keyring has neither a key nor the line `unsealed`",
+            ParseErrorKind::TooMany => "a keyring has at most 4 lines; remove those that no member needs",
+            ParseErrorKind::Empty => "the keyring has neither a key nor the line `unsealed`",
         })
     }
 }

@@ -1,7 +1,7 @@
 //! Tests which refusals stop a node from using its key, and what clears them.
 
 use super::super::exchange::MAX_PENDING;
-use super::super::list::Head;
+use super::super::list::ListHead;
 use super::*;
 
 fn running(name: &str, invite: &Invite) -> Member {
@@ -10,7 +10,7 @@ fn running(name: &str, invite: &Invite) -> Member {
     member
 }
 
-fn head(of: &Member) -> Head {
+fn head(of: &Member) -> ListHead {
     of.list().unwrap().head.clone()
 }
 

@@ -80,8 +80,8 @@ impl Exchange {
 
     /// Applies the cumulative transfer (flow) that a member has reported, unless its version is stale.
     pub(crate) fn take(&mut self, from: NodeId, version: u32, total: Sums) {
-        let has_room = self.received.len() < MAX_PARTNERS || self.received.contains_key(&from);
-        if !has_room || version <= self.version(from) {
+        let has_capacity = self.received.len() < MAX_PARTNERS || self.received.contains_key(&from);
+        if !has_capacity || version <= self.version(from) {
             return;
         }
         let before = self.estimate.clone();

@@ -56,13 +56,13 @@ impl Backlog {
     /// Queues a deferred download, and returns false if the backlog is full. No other payload may have the same short
     /// id.
     pub(super) fn push(&mut self, deferred: Deferred, stale: bool, budget: &Budget) -> bool {
-        let has_room = self.queue.len() < budget.cap(MAX_DEFERRED);
-        if has_room {
+        let has_capacity = self.queue.len() < budget.cap(MAX_DEFERRED);
+        if has_capacity {
             self.pushed += 1;
             self.keys.insert(deferred.short, (stale, self.pushed));
             self.queue.insert((stale, self.pushed), deferred);
         }
-        has_room
+        has_capacity
     }
 
     pub(super) fn remove(&mut self, short: ShortId) -> Option<Deferred> {

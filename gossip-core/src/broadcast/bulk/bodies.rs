@@ -45,12 +45,12 @@ impl BodyStore {
     }
 
     /// Whether the store has space for a payload of `len` bytes.
-    pub(super) fn has_room(&self, len: usize, max: usize) -> bool {
+    pub(super) fn has_capacity(&self, len: usize, max: usize) -> bool {
         self.bytes.saturating_add(len) <= max && self.all.len() < MAX_BODIES
     }
 
     /// Whether this node may publish another payload. An eighth of the store is reserved for other members' payloads.
-    pub(super) fn has_own_room(&self, max: usize) -> bool {
+    pub(super) fn has_own_capacity(&self, max: usize) -> bool {
         self.own_bytes <= max - max / 8 && self.own.len() < MAX_OWN
     }
 

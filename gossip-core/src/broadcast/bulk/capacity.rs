@@ -41,11 +41,11 @@ impl<P: Peer> Bulk<P> {
     pub(in crate::broadcast) fn reserve_own(&mut self, cx: &mut Cx<'_, P>, len: usize) -> Result<(), Duration> {
         let max = cx.config.broadcast.bulk_bytes;
         self.query_confirmers(cx);
-        while !self.bodies.has_own_room(max) {
+        while !self.bodies.has_own_capacity(max) {
             let oldest = self.unused_own(cx).ok_or_else(|| self.own_retry_after())?;
             self.forget(oldest);
         }
-        if self.is_store_full && self.backlog.has_fresh() && !self.bodies.has_room(len, max) {
+        if self.is_store_full && self.backlog.has_fresh() && !self.bodies.has_capacity(len, max) {
             // Deferred downloads have been waiting longer than this new payload, so they get the next free space.
             return Err(RETRY_AFTER);
         }
@@ -54,7 +54,7 @@ impl<P: Peer> Bulk<P> {
             self.defer_unavailable(cx, len);
         }
         let retry_after = if self.bodies.has_only_own() { self.own_retry_after() } else { base_timeout(cx) };
-        if self.bodies.has_room(len, max) { Ok(()) } else { Err(retry_after) }
+        if self.bodies.has_capacity(len, max) { Ok(()) } else { Err(retry_after) }
     }
 
     /// Estimates how long it will take until this node's oldest payload can be evicted.
@@ -95,7 +95,7 @@ impl<P: Peer> Bulk<P> {
 
     /// Evicts unused payloads until `len` bytes fit, and returns whether it succeeded.
     fn evict(&mut self, cx: &Cx<'_, P>, len: usize) -> bool {
-        while !self.bodies.has_room(len, cx.config.broadcast.bulk_bytes) {
+        while !self.bodies.has_capacity(len, cx.config.broadcast.bulk_bytes) {
             let Some(unused) = self.unused_cached(cx).or_else(|| self.unused_own(cx)) else { return false };
             self.forget(unused);
         }
@@ -199,7 +199,7 @@ impl<P: Peer> Bulk<P> {
     /// Such downloads would otherwise cycle between the backlog and the store, keeping the store full until they time
     /// out.
     fn defer_unavailable(&mut self, cx: &mut Cx<'_, P>, len: usize) {
-        while !self.bodies.has_room(len, cx.config.broadcast.bulk_bytes) {
+        while !self.bodies.has_capacity(len, cx.config.broadcast.bulk_bytes) {
             let is_unavailable = |body: &Body| {
                 let origin = body.message.id.origin();
                 cx.now >= body.progress + IDLE

@@ -141,7 +141,7 @@ impl<P: Peer> Bulk<P> {
                 pending.requesters.insert(slot);
             }
             self.confirmations.changed.push(short);
-        } else if !self.lacks(short) {
+        } else if !self.is_missing(short) {
             self.neighbours.queue_status(now, slot, Status::Confirmed, short);
         }
     }
@@ -162,7 +162,7 @@ impl<P: Peer> Bulk<P> {
             || self.bodies.get(short).is_some_and(|body| is_open(body) && now < body.touched + IDLE)
     }
 
-    pub(super) fn lacks(&self, short: ShortId) -> bool {
+    pub(super) fn is_missing(&self, short: ShortId) -> bool {
         self.bodies.get(short).map_or_else(|| self.backlog.contains(short), |body| !body.is_complete())
     }
 
@@ -170,8 +170,8 @@ impl<P: Peer> Bulk<P> {
     /// the backlog. A payload that is in neither would be confirmed without having been downloaded.
     pub(super) fn confirm(&mut self, now: Instant) {
         while let Some(short) = self.confirmations.changed.pop() {
-            let lacks = self.lacks(short);
-            let Some(pending) = self.confirmations.pending.get_mut(&short).filter(|_| !lacks) else { continue };
+            let is_missing = self.is_missing(short);
+            let Some(pending) = self.confirmations.pending.get_mut(&short).filter(|_| !is_missing) else { continue };
             for requester in core::mem::take(&mut pending.requesters).iter() {
                 self.neighbours.queue_status(now, requester, Status::Confirmed, short);
             }

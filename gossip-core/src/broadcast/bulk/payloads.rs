@@ -58,7 +58,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Tells an origin that is not a neighbour which of its payloads this node no longer needs.
     fn answer_origin(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, asked: List<'_, ShortId>) {
-        let is_settled = |short: &ShortId| self.has_message(*short) && !self.bulk.lacks(*short);
+        let is_settled = |short: &ShortId| self.has_message(*short) && !self.bulk.is_missing(*short);
         let settled: SmallVec<[ShortId; 1]> = asked.iter().take(MAX_ASKED).filter(is_settled).collect();
         if !settled.is_empty() {
             self.intents.push(cx.stats, Target::answer(from), Intent::PayloadResponse(settled));
@@ -175,7 +175,7 @@ impl<P: Peer> Broadcast<P> {
         let is_waiting = self.bulk.skipped.before.is_some();
         let indices = self.bulk.skipped.indices.iter().copied();
         let open =
-            indices.filter(move |index| is_waiting || history.short(*index).is_some_and(|id| self.bulk.lacks(id)));
+            indices.filter(move |index| is_waiting || history.short(*index).is_some_and(|id| self.bulk.is_missing(id)));
         open.filter_map(|index| Some(history.get(index)?.id))
     }
 

@@ -38,10 +38,10 @@ impl Log {
         of: Identity,
     ) -> Option<&mut Origin> {
         let latest = self.origins.get_mut(&of.id)?.as_mut();
-        let has_room = latest.former.len() < MAX_FORMER_PER_ORIGIN && self.former.count < retention.max_origins;
+        let has_capacity = latest.former.len() < MAX_FORMER_PER_ORIGIN && self.former.count < retention.max_origins;
 
         if of.generation < latest.generation {
-            if latest.record(of.generation).is_none() && has_room && of.generation >= latest.first_open_generation {
+            if latest.record(of.generation).is_none() && has_capacity && of.generation >= latest.first_open_generation {
                 let at = latest.former.partition_point(|record| record.generation < of.generation);
                 latest.former.insert(at, self.heads.new_record(now, of));
                 self.former.count += 1;
@@ -58,7 +58,7 @@ impl Log {
         let held_numbers = (replaced.first_held..=u64::MAX).take(2 * replaced.held);
         self.history.exclude_from_fingerprint(held_numbers.map(|number| MessageId::new(identity, number)));
 
-        if has_room {
+        if has_capacity {
             latest.former.push(replaced);
             self.former.count += 1;
         } else {

@@ -309,8 +309,8 @@ pub(crate) struct LinkGate<'a> {
 }
 
 impl SendGate for LinkGate<'_> {
-    fn has_room(&mut self) -> bool {
-        self.flights.window.has_room(self.slot)
+    fn has_capacity(&mut self) -> bool {
+        self.flights.window.has_capacity(self.slot)
     }
 
     fn is_needed(&mut self, index: HistoryIndex) -> bool {
@@ -399,7 +399,7 @@ mod tests {
             let mut gate = flights.gate(NOW, 1, NOW, 0);
             (0..1000)
                 .take_while(|index| {
-                    gate.has_room() && {
+                    gate.has_capacity() && {
                         gate.written(*index);
                         true
                     }
@@ -409,7 +409,7 @@ mod tests {
         let most = fill(&mut flights);
         assert!((1..1000).contains(&most));
         flights.handle_ack(NOW + RTT, 0, 1, (RTT, Duration::ZERO));
-        assert!(flights.window.has_room(1));
+        assert!(flights.window.has_capacity(1));
         (1..most).for_each(|index| flights.abandon(index, 1));
         assert!(fill(&mut flights) >= most);
         flights.forget_link(1);

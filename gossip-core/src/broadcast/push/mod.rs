@@ -205,7 +205,7 @@ impl<P: Peer> Broadcast<P> {
     /// but not control entries such as acks.
     pub(super) fn flush(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        if !self.flights.window.has_room(slot) && !link.outbox.has_control_entries() {
+        if !self.flights.window.has_capacity(slot) && !link.outbox.has_control_entries() {
             return;
         }
         if self.intents.is_full(Lane::Datagram) {

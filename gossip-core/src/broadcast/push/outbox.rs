@@ -30,7 +30,7 @@ const CONTROL_TAGS: [u8; 5] = [tag::PUSH_ACK, tag::PRUNE, tag::GRAFT, tag::GRAFT
 /// Controls which messages are sent to a neighbour, and when.
 pub(crate) trait SendGate {
     /// Whether the send window allows another message.
-    fn has_room(&mut self) -> bool;
+    fn has_capacity(&mut self) -> bool;
     /// Whether the neighbour may still need the message. If not, the message is skipped.
     fn is_needed(&mut self, index: HistoryIndex) -> bool;
     /// Records that a message was written, or was dropped because it could not be written.
@@ -147,7 +147,7 @@ impl Outbox {
                     continue;
                 };
                 let needed = gate.is_needed(index);
-                if needed && !gate.has_room() {
+                if needed && !gate.has_capacity() {
                     class = None;
                     break;
                 }
@@ -234,7 +234,7 @@ mod tests {
     struct Room(usize);
 
     impl SendGate for Room {
-        fn has_room(&mut self) -> bool {
+        fn has_capacity(&mut self) -> bool {
             self.0 > 0
         }
 

@@ -92,7 +92,7 @@ impl SendWindow {
     }
 
     /// Whether another message may be sent to a neighbour. If not, marks the neighbour as blocked.
-    pub(crate) fn has_room(&mut self, slot: LinkSlot) -> bool {
+    pub(crate) fn has_capacity(&mut self, slot: LinkSlot) -> bool {
         let path = &self.paths[usize::from(slot)];
         if path.in_flight as usize >= path.limit.bytes() {
             self.waiting.insert(slot);
@@ -216,7 +216,7 @@ mod tests {
                 window.acknowledged(Instant::from_micros(at), of, slot, 300, (path, Duration::ZERO));
             }
             for slot in 0..paths.len() as LinkSlot {
-                while window.has_room(slot) && index < (now + 1) * 20 {
+                while window.has_capacity(slot) && index < (now + 1) * 20 {
                     index += 1;
                     window.wrote(slot, 300);
                     window.time(Instant::from_micros(now * 1000), index, slot, 0);
@@ -240,7 +240,7 @@ mod tests {
     fn fast_uplink_is_not_throttled() {
         let mut window = SendWindow::new();
         assert_eq!(settle(&mut window, 12_500, &[IDLE; 4]), 0);
-        assert!(window.has_room(0));
+        assert!(window.has_capacity(0));
     }
 
     #[test]
@@ -272,16 +272,16 @@ mod tests {
         let mut window = SendWindow::new();
         let now = Instant::from_micros(1);
         let mut indices = 1..10_000;
-        while window.has_room(7) {
+        while window.has_capacity(7) {
             window.wrote(7, 300);
             window.time(now, indices.next().expect("a limit"), 7, 0);
         }
-        assert!(window.has_room(1));
+        assert!(window.has_capacity(1));
         indices.for_each(|index| {
             window.wrote(1, 300);
             window.time(now, index, 1, 0);
             window.acknowledged(now + IDLE, index, 1, 300, (IDLE, Duration::ZERO));
         });
-        assert!(window.has_room(1));
+        assert!(window.has_capacity(1));
     }
 }

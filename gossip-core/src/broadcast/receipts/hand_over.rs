@@ -107,14 +107,14 @@ impl MessageHandOver {
         self.review(broadcast);
         self.answering &= targets.live(cx.table).fold(0, |live, (target, _)| live | target);
         // If packets are still queued, the uplink is saturated, and sending more would only lengthen the queue.
-        let has_room = broadcast.intents.is_empty();
-        self.resends_left = if has_room { RESENDS_PER_ROUND } else { 0 };
+        let has_capacity = broadcast.intents.is_empty();
+        self.resends_left = if has_capacity { RESENDS_PER_ROUND } else { 0 };
 
         for (target, to) in targets.live(cx.table) {
             let questions = self.messages.chunks(MAX_RECEIPT).enumerate();
             let is_open = |message: &Pending| message.holders & target == 0 || self.lacks_payload(target, message);
             let open = questions.filter(|(_, chunk)| chunk.iter().any(is_open));
-            for (number, chunk) in open.take(if has_room { QUERIES_PER_ROUND } else { 1 }) {
+            for (number, chunk) in open.take(if has_capacity { QUERIES_PER_ROUND } else { 1 }) {
                 let token = self.tokens[number];
                 let ids = chunk.iter().map(|message| message.short).collect();
                 broadcast.intents.push(cx.stats, to.clone(), Intent::ReceiptQuery(token, ids));

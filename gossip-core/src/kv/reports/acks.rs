@@ -91,7 +91,7 @@ impl Write {
         self.have >= self.wanted
     }
 
-    fn lacks(&self, member: NodeId) -> bool {
+    fn awaits(&self, member: NodeId) -> bool {
         let found = self.members.binary_search_by_key(&member, |(id, _)| *id);
         !self.is_enough() && found.is_ok_and(|at| !self.members[at].1)
     }
@@ -178,7 +178,7 @@ impl PendingAcks {
             if left == 0 {
                 break;
             }
-            if !write.lacks(by) || !covers(version) {
+            if !write.awaits(by) || !covers(version) {
                 continue;
             }
             if let Ok(at) = write.members.binary_search_by_key(&by, |(id, _)| *id) {
@@ -259,7 +259,7 @@ impl PendingAcks {
 
     /// Returns the awaited writes that a member has not acknowledged, in ascending order.
     fn lacking(&self, member: NodeId) -> impl Iterator<Item = Version> {
-        let lacking = self.writes.iter().filter(move |(_, write)| write.lacks(member));
+        let lacking = self.writes.iter().filter(move |(_, write)| write.awaits(member));
         lacking.map(|(version, _)| *version)
     }
 }

@@ -57,8 +57,8 @@ impl<P: Clone> IndirectProbes<P> {
         ping_number: u32,
         deadline: Instant,
     ) -> bool {
-        let has_room = self.open.len() < MAX_INDIRECT_PROBES;
-        if has_room {
+        let has_capacity = self.open.len() < MAX_INDIRECT_PROBES;
+        if has_capacity {
             self.open.push_back(IndirectProbe {
                 ping_number,
                 target_identity,
@@ -68,7 +68,7 @@ impl<P: Clone> IndirectProbes<P> {
                 retried: false,
             });
         }
-        has_room
+        has_capacity
     }
 
     /// Completes the probe that this ack belongs to, if any, and returns its requester.

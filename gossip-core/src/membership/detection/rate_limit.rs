@@ -18,10 +18,10 @@ impl ReportLimiter {
     pub(super) const SUSPICIONS: Duration = Duration::from_secs(1);
 
     pub(in crate::membership) fn take(&mut self, now: Instant, interval: Duration) -> bool {
-        let has_room = self.0.debt(now) <= interval * (Self::BURST - 1);
-        if has_room {
+        let has_capacity = self.0.debt(now) <= interval * (Self::BURST - 1);
+        if has_capacity {
             self.0.spend(now, interval);
         }
-        has_room
+        has_capacity
     }
 }

@@ -36,7 +36,7 @@ pub(in crate::membership) enum Phase {
         until: Instant,
         asked: Instant,
         /// `None` once a member has acknowledged the announcement.
-        goodbye: Option<Goodbye>,
+        goodbye: Option<GoodbyePing>,
     },
     /// This node has lost an id conflict. It initiates no more traffic, but keeps responding until the deadline
     /// `until`.
@@ -49,7 +49,7 @@ pub(in crate::membership) enum Phase {
 /// A leave announcement that has not been acknowledged yet. Gossip can be dropped from a full queue, or still be
 /// buffered when the transport closes, so the announcement is also sent with a ping whose ack confirms delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::membership) struct Goodbye {
+pub(in crate::membership) struct GoodbyePing {
     ping_number: u32,
     pub(in crate::membership) send_at: Instant,
 }
@@ -147,7 +147,7 @@ impl<P: Peer> Membership<P> {
                 self.phase = Phase::Leaving {
                     until: cx.now + config.leave_timeout / 2,
                     asked: cx.now + config.probe_timeout,
-                    goodbye: Some(Goodbye { ping_number: cx.rng.u32(), send_at: cx.now }),
+                    goodbye: Some(GoodbyePing { ping_number: cx.rng.u32(), send_at: cx.now }),
                 };
                 self.republish(cx, |_| ());
             } else if next <= cx.now {

@@ -49,7 +49,7 @@ impl<P: Peer> Table<P> {
     /// Returns the lane on which to send a packet that was built for `lane`. A stream packet falls back to datagrams
     /// while the stream to this member appears to be broken.
     pub(crate) fn preferred_lane(&self, index: MemberIndex, now: Instant, lane: Lane) -> Lane {
-        let is_doubted = || self.stream(index).is_some_and(|stream| stream.is_doubted(now));
-        if lane == Lane::Stream && is_doubted() { Lane::Datagram } else { lane }
+        let is_unresponsive = || self.stream(index).is_some_and(|stream| stream.is_unresponsive(now));
+        if lane == Lane::Stream && is_unresponsive() { Lane::Datagram } else { lane }
     }
 }

@@ -55,12 +55,12 @@ impl Lazy {
         if self.asked.iter().any(|(_, asked)| *asked == name) {
             return false;
         }
-        let has_room = self.asked.len() < MAX_REQUESTED;
-        if has_room {
+        let has_capacity = self.asked.len() < MAX_REQUESTED;
+        if has_capacity {
             self.asked.push_back((now + timeout, name));
         }
-        stats.dropped_intents += u64::from(!has_room);
-        has_room
+        stats.dropped_intents += u64::from(!has_capacity);
+        has_capacity
     }
 
     pub(in crate::membership) fn write<P: Peer>(table: &Table<P>, members: &[MemberIndex], packet: &mut Writer<'_>) {

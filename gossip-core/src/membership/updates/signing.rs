@@ -73,9 +73,9 @@ impl VerificationBudget {
             *self = Self { second, ..Self::default() };
         }
         let take = |count: &mut u32, most| {
-            let has_room = *count < most;
-            *count += u32::from(has_room);
-            has_room
+            let has_capacity = *count < most;
+            *count += u32::from(has_capacity);
+            has_capacity
         };
         match sender {
             Some(id) => {

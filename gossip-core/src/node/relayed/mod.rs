@@ -123,8 +123,8 @@ impl<P: Peer> Node<P> {
 
     fn handle_relay_timeout(&mut self, now: Instant) {
         self.shared.advance(now);
-        let has_room = self.may_send_non_urgent();
-        self.relay.handle_timeout(&mut self.shared.cx(now), &mut self.membership, has_room);
+        let has_capacity = self.may_send_non_urgent();
+        self.relay.handle_timeout(&mut self.shared.cx(now), &mut self.membership, has_capacity);
     }
 
     fn settle_relay(&mut self, now: Instant) {

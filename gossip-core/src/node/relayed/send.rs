@@ -230,7 +230,7 @@ impl<P: Peer> Node<P> {
                 self.send_probe(probe);
             }
         }
-        let has_room = self.may_send_non_urgent();
+        let has_capacity = self.may_send_non_urgent();
         let has_own_probes = self.membership.has_urgent();
         let relay = &mut self.relay;
         relay.unpolled[lane as usize] = None;
@@ -241,7 +241,7 @@ impl<P: Peer> Node<P> {
         let (to, len) = match lane {
             Lane::Stream => relay.frames.pop(buf)?,
             Lane::Datagram if has_own_probes && !relay.has_turn => return None,
-            Lane::Datagram if relay.urgent.is_empty() && has_room && relay.has_turn => self.wrap_deferred(buf)?,
+            Lane::Datagram if relay.urgent.is_empty() && has_capacity && relay.has_turn => self.wrap_deferred(buf)?,
             Lane::Datagram => relay.urgent.pop(buf)?,
         };
         self.relay.has_turn &= !is_idle;

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use gossip_collections::BTreeMap;
 
-use super::head::{Head, Millis, Published, clock};
+use super::head::{Millis, Published, SenderHead, clock};
 use super::table::Heads;
 use crate::broadcast::log::origin::Origin;
 use crate::identity::{Identity, NodeId};
@@ -49,7 +49,7 @@ impl Heads {
     }
 
     /// Returns the sequence number up to which every expected message has been received or reported as lost.
-    fn accounted_through(&self, head: &Head, record: Option<&Origin>) -> u64 {
+    fn accounted_through(&self, head: &SenderHead, record: Option<&Origin>) -> u64 {
         let expected_after = head.expected_after(self.expected_since).unwrap_or(head.first.number);
         let Some((_, high)) = head.covered.filter(|_| head.missing_start(self.expected_since).is_none()) else {
             return expected_after;
@@ -74,7 +74,7 @@ impl Heads {
             let last = Published { number: number(reader)?, at: time(reader.array()?) };
             let quiet_through = number(reader)?;
             let baseline = Some(number(reader)?);
-            let head = Head { first, quiet_through, baseline, ..Head::new(key.short(origin), last) };
+            let head = SenderHead { first, quiet_through, baseline, ..SenderHead::new(key.short(origin), last) };
             [1, first.number, last.number, quiet_through].is_sorted().then_some((origin, head))
         })?;
         self.heads = heads.into_iter().collect();

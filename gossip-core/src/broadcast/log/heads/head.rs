@@ -24,7 +24,7 @@ pub(super) struct Published {
 }
 
 #[derive(Debug)]
-pub(super) struct Head {
+pub(super) struct SenderHead {
     pub(super) short_name: u32,
     pub(super) first: Published,
     pub(super) last: Published,
@@ -41,7 +41,7 @@ pub(super) struct Head {
     pub(super) deadline: Option<(Millis, u64)>,
 }
 
-impl Head {
+impl SenderHead {
     pub(super) fn new(short_name: u32, message: Published) -> Self {
         Self {
             short_name,

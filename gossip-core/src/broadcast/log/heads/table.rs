@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use gossip_collections::{BTreeMap, sort};
 
-use super::head::{Head, Millis, Published, clock, millis};
+use super::head::{Millis, Published, SenderHead, clock, millis};
 use crate::broadcast::log::origin::Origin;
 use crate::identity::{Identity, NodeId};
 use crate::time::Instant;
@@ -24,7 +24,7 @@ const ARRIVAL_TIME: Millis = 10_000;
 
 #[derive(Debug)]
 pub(crate) struct Heads {
-    pub(super) heads: BTreeMap<Identity, Head>,
+    pub(super) heads: BTreeMap<Identity, SenderHead>,
     pub(super) capacity: usize,
     /// Maximum number of cluster members. The table has space for one head per member, in addition to the heads of
     /// publishers that have left or restarted.
@@ -108,14 +108,14 @@ impl Heads {
         short_name: u32,
         last: Published,
         record: Option<&Origin>,
-    ) -> Option<&mut Head> {
+    ) -> Option<&mut SenderHead> {
         self.revision += 1;
         if self.heads.len() >= self.members.saturating_add(2 * self.capacity) {
             self.stop_expecting_until(last.at);
             return None;
         }
         let covered = record.and_then(Origin::received_range);
-        Some(self.heads.entry(origin).or_insert(Head { covered, ..Head::new(short_name, last) }))
+        Some(self.heads.entry(origin).or_insert(SenderHead { covered, ..SenderHead::new(short_name, last) }))
     }
 
     /// Stops expecting messages published up to `time`. Call this when discarding a head. Otherwise, if another member
@@ -245,11 +245,11 @@ impl Heads {
     }
 }
 
-fn bucket(head: &Head) -> usize {
+fn bucket(head: &SenderHead) -> usize {
     head.short_name as usize % BUCKETS
 }
 
-fn hash(head: &Head) -> u32 {
+fn hash(head: &SenderHead) -> u32 {
     let numbers = [head.first.number, head.last.number, head.quiet_through];
     numbers.into_iter().fold(head.short_name, |hash, number| ShortId::of(hash, number).0)
 }

@@ -177,7 +177,7 @@ impl Backlog {
 
     /// Returns when traffic other than failure detection may be sent.
     #[inline]
-    pub(crate) fn has_room_at(&self) -> Instant {
+    pub(crate) fn has_capacity_at(&self) -> Instant {
         let room = self.queue_limits[usize::from(self.until <= self.known_until)];
         Instant::from_micros(self.until.as_micros().saturating_sub(room))
     }
@@ -407,7 +407,7 @@ mod tests {
                 probe.map(|it| backlog.record_queue_delay(now, it, wait(it), wait(it)));
                 *at > micros
             });
-            while backlog.has_room_at() <= now {
+            while backlog.has_capacity_at() <= now {
                 backlog.sent(now, 1000);
                 sent += 1000;
                 free = micros.max(free) + 1_000_000_000 / bytes_per_second;

@@ -516,7 +516,7 @@ mod tests {
                 answers.pop_first();
                 uplink.handle_probe_ack(now, number, Some(0), (Duration::from_millis(30), Duration::from_millis(500)));
             }
-            while uplink.backlog.has_room_at() <= now {
+            while uplink.backlog.has_capacity_at() <= now {
                 uplink.sent(now, Lane::Datagram, 1000);
                 free = free.max(millis) + 25;
                 let number = uplink.backlog.ask(now, Duration::from_millis(500), &mut rng);
