@@ -1,5 +1,5 @@
-//! Replay protection for encrypted packets. Every packet from one generation of a member to one generation of another
-//! has a unique sequence number, and the receiver accepts each number only once.
+//! Replay protection for encrypted packets. The packets from one generation of a member to one generation of another
+//! are numbered in sequence, and the receiver accepts each number only once.
 
 use core::time::Duration;
 
@@ -137,8 +137,9 @@ impl Pair {
             .any(|epoch| opens(epoch, self.of(epoch).expand(low)))
     }
 
-    /// Creates the state for a new generation of a member. Outgoing sequence numbers continue after `sent`, so that no
-    /// number is sent twice to the same generation, even if this node has forgotten the member in the meantime.
+    /// Creates the state for a new generation of a member. Outgoing sequence numbers continue after `sent`, because
+    /// this node may have sent to the same generation before and then forgotten it. If the receiver has already seen
+    /// higher numbers, it reports them in a SEEN section.
     pub(super) fn new(peer: u32, sent: u64) -> Self {
         Self { peer, sent, ..Self::default() }
     }
