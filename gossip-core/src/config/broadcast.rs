@@ -105,7 +105,7 @@ pub struct BroadcastConfig {
     /// it.
     ///
     /// At the limit, payloads that have not been requested recently are evicted. If no payload can be evicted,
-    /// downloads are deferred and publishing a large payload fails. Publishing also fails once this node's own payloads
+    /// downloads are deferred and publishing a large payload fails. It also fails once this node's own large payloads
     /// use seven eighths of the limit. One download can always proceed, even if it exceeds the limit.
     pub bulk_bytes: usize,
     /// Backpressure threshold: the application's messages are rejected as busy while more than this many bytes are
