@@ -131,7 +131,8 @@ pub(crate) enum Intent {
     Fetch(Fetch),
     /// Send the parts of large keys that the receiver has requested.
     Parts,
-    /// Send a request or response of the garbage collection protocols.
+    /// Send a garbage collection request or response. These check whether writes were superseded, or confirm that a
+    /// member has seen the deletion of a counter.
     Inquiry(inquiry::Intent),
 }
 

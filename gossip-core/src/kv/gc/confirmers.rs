@@ -50,7 +50,8 @@ pub(super) struct PurgeConditions {
     is_past_horizon: bool,
 }
 
-/// Whether a map has several deleted counters that together take up at least a quarter of the maximum value size.
+/// Whether a key's deleted counters use enough space to be purged early: there are at least two (as in a CRDT map of
+/// counters), and together they take up at least a quarter of the maximum value size.
 pub(super) fn is_bloated<P>(cx: &Cx<'_, P>, deleted: &[DeletedCount<Identity>]) -> bool {
     let bytes: usize = deleted.iter().map(|count| count.bytes).sum();
     deleted.len() > 1 && bytes >= cx.config.kv.max_value.min(cx.budget.value) / 4

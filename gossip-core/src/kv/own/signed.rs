@@ -33,8 +33,8 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(in crate::kv) struct OwnKeys {
     key: Option<KeyPair>,
-    /// Writes from this generation onwards are attributed to the current process, and older writes to a previous one.
-    /// The field is set when this node receives its key pair, and updated whenever the node later restores a snapshot.
+    /// The first generation whose writes count as made by the current process. This is 0 until the node receives its
+    /// key pair. It is then set to the node's current generation, and set again whenever the node restores a snapshot.
     born: u64,
     /// The current second, and the number of signatures verified in it.
     checks: (u64, u32),
