@@ -43,7 +43,7 @@ impl KeyEntry {
 }
 
 /// A change to one key.
-// This enum is deliberately exhaustive, because a key either exists or does not.
+// Exhaustive: a key either exists or does not.
 #[derive(Clone, Debug, PartialEq)]
 pub enum KeyUpdate {
     /// The key was created or updated.

@@ -53,8 +53,8 @@ impl<P: Peer> LiveMember<P> {
 }
 
 /// A change to the list of live members.
-// This enum is deliberately exhaustive, because a member can only be added, updated or removed, and a removal is either
-// graceful or a failure.
+// Exhaustive: a member can only be added, updated or removed.
+// A removal is either graceful or a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberUpdate<P> {
     /// The member was added to the list.
