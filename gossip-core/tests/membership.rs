@@ -254,6 +254,27 @@ fn everybody_learns_a_new_address() {
     });
 }
 
+/// Members do not request records from an unknown address, so the announcement must not depend on a single packet.
+#[test]
+fn new_address_spreads_before_any_verdict_if_one_member_is_unreachable() {
+    for size in 5..=8 {
+        for mover in 2..=size {
+            let mut cluster = Cluster::joined(size, &Config::lan());
+            cluster.run(10);
+            cluster.cut = |from, to| (from, to) == (40, 1);
+            let mut node = cluster.nodes.remove(&mover).unwrap();
+            node.set_address(cluster.now, 40);
+            cluster.nodes.insert(40, node);
+
+            cluster.run(2);
+            for (at, node) in &cluster.nodes {
+                let addr = *node.members().get(id(mover)).unwrap().addr;
+                assert_eq!(addr, 40, "member {at} of {size} has the old address of member {mover}");
+            }
+        }
+    }
+}
+
 #[test]
 fn a_join_that_nobody_answers_is_reported_once_and_goes_on() {
     let mut cluster = Cluster::empty();

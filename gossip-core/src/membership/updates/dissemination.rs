@@ -11,6 +11,7 @@ use crate::membership::table::row::{ME, MemberIndex};
 use crate::membership::{Intent, Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
+use crate::relay::Advert;
 use crate::wire::membership::{Claim, Record};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
@@ -42,6 +43,22 @@ impl<P: Peer> Membership<P> {
         cx.table.update(ME, &record, status);
         self.signing.sign_own(cx.hashes, cx.table);
         self.queue_update(cx, ME);
+    }
+
+    /// Sends this node's record directly to several members after its address has changed.
+    ///
+    /// Ordinary gossip sends the record only once, and the notices that follow are ignored because they come from an
+    /// unknown address. Members behind NAT are skipped, because their routers may drop packets from that address.
+    pub(crate) fn announce_address(&mut self, cx: &mut Cx<'_, P>) {
+        if !self.is_running() {
+            return;
+        }
+        let table = &*cx.table;
+        let is_behind_nat = |index| Advert::split(table.hints(index).1).1.is_some();
+        let is_reachable = |index| table.row(index).status == Status::Alive && !is_behind_nat(index);
+        for index in table.sample(cx.rng, cx.config.membership.fanout, is_reachable) {
+            self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Records(SmallVec::from_slice(&[ME])));
+        }
     }
 
     /// Queues a member's row as an update, to be sent soon.
