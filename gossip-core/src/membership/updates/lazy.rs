@@ -101,6 +101,8 @@ impl<P: Peer> Membership<P> {
                 Some(index) if cx.table.row(index).incarnation >= incarnation => {}
                 // The table is full of live members, so the record would be rejected.
                 None if cx.table.live().len() >= cx.config.membership.max_members => {}
+                // An unknown address gets no request, so its notices must not suppress requests to other members.
+                _ if !from.is_known() => {}
                 _ if self.lazy.should_request(
                     cx.stats,
                     cx.now,
@@ -113,7 +115,7 @@ impl<P: Peer> Membership<P> {
                 _ => {}
             }
         }
-        if !missing.is_empty() && from.is_known() {
+        if !missing.is_empty() {
             self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::RecordRequest(missing));
         }
     }
