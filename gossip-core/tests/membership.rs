@@ -254,24 +254,72 @@ fn everybody_learns_a_new_address() {
     });
 }
 
-/// Members do not request records from an unknown address, so the announcement must not depend on a single packet.
-#[test]
-fn new_address_spreads_before_any_verdict_if_one_member_is_unreachable() {
+/// Moves each member in turn to an address from which node 1 is unreachable, and asserts that all members soon know it.
+/// The member has no network until `may_move` holds.
+#[track_caller]
+fn assert_new_address_spreads(config: &Config, may_move: fn(&Node<u64>) -> bool) {
+    const NEW_ADDR: u64 = 40;
+
     for size in 5..=8 {
         for mover in 2..=size {
-            let mut cluster = Cluster::joined(size, &Config::lan());
+            let mut cluster = Cluster::joined(size, config);
             cluster.run(10);
-            cluster.cut = |from, to| (from, to) == (40, 1);
-            let mut node = cluster.nodes.remove(&mover).unwrap();
-            node.set_address(cluster.now, 40);
-            cluster.nodes.insert(40, node);
+            let mut alone = Cluster::empty();
+            alone.now = cluster.now;
+            alone.nodes.insert(mover, cluster.nodes.remove(&mover).unwrap());
+            while !may_move(&alone.nodes[&mover]) {
+                alone.step();
+                cluster.step();
+            }
 
+            let mut node = alone.nodes.remove(&mover).unwrap();
+            node.set_address(cluster.now, NEW_ADDR);
+            cluster.nodes.insert(NEW_ADDR, node);
+            cluster.cut = |from, to| (from, to) == (NEW_ADDR, 1);
             cluster.run(2);
             for (at, node) in &cluster.nodes {
                 let addr = *node.members().get(id(mover)).unwrap().addr;
-                assert_eq!(addr, 40, "member {at} of {size} has the old address of member {mover}");
+                assert_eq!(addr, NEW_ADDR, "member {at} of {size} has the old address of member {mover}");
             }
         }
+    }
+}
+
+/// Members do not request records from an unknown address, so the announcement must not depend on a single packet.
+#[test]
+fn new_address_spreads_before_any_verdict_if_one_member_is_unreachable() {
+    assert_new_address_spreads(&Config::lan(), |_| true);
+}
+
+#[test]
+fn new_address_spreads_with_the_smallest_fanout() {
+    let mut config = Config::lan();
+    config.membership.fanout = 1;
+    assert_new_address_spreads(&config, |_| true);
+}
+
+#[test]
+fn new_address_spreads_from_a_member_that_suspects_all_others() {
+    assert_new_address_spreads(&Config::lan(), |node| {
+        node.members().iter().filter(|member| member.status == Status::Alive).count() == 1
+    });
+}
+
+#[test]
+fn new_address_spreads_if_the_first_packets_to_all_members_are_lost() {
+    let config = Config::lan();
+    let mut cluster = Cluster::joined(3, &config);
+    cluster.run(10);
+    let mut node = cluster.nodes.remove(&3).unwrap();
+    node.set_address(cluster.now, 40);
+    cluster.nodes.insert(40, node);
+
+    cluster.cut = |from, _| from == 40;
+    cluster.run_for(config.membership.gossip_interval / 2);
+    cluster.cut = |_, _| false;
+    cluster.run_for(config.membership.gossip_interval * 2);
+    for node in cluster.nodes.values() {
+        assert_eq!(*node.members().get(id(3)).unwrap().addr, 40);
     }
 }
 

@@ -96,6 +96,8 @@ pub(crate) struct Membership<P> {
     updates: UpdateQueue,
     /// Changes that are announced with short notices. Receivers request the records that they are missing.
     lazy: Lazy,
+    /// Number of gossip rounds in which this node has yet to announce its new address.
+    address_announcements_left: u8,
     /// Which member to ping in each probe interval.
     schedule: Schedule,
     /// The deadlines for the next heartbeat pings that other members have promised to send to this node.
@@ -149,6 +151,7 @@ impl<P: Peer> Membership<P> {
             intents: Intents::new(MAX_INTENTS),
             updates: UpdateQueue::new(),
             lazy: Lazy::new(),
+            address_announcements_left: 0,
             schedule: Schedule::new(now, config, rng),
             promises: Promises::default(),
             checks: Checks::default(),

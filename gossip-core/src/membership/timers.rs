@@ -103,11 +103,14 @@ impl<P: Peer> Membership<P> {
                 self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Gossip);
             }
         }
+        self.send_address_announcement(cx);
+
         // Schedule another round even if this one may empty the queue. Updates are dequeued only when the packets are
         // encoded, so it is not known yet whether any will remain.
-        if updates || profiles {
+        let has_more_to_send = updates || self.address_announcements_left > 0;
+        if has_more_to_send || profiles {
             let config = &cx.config.membership;
-            let is_urgent = updates || !self.profiles.is_stalled();
+            let is_urgent = has_more_to_send || !self.profiles.is_stalled();
             self.gossip_at = Some(cx.now + if is_urgent { config.gossip_interval } else { config.probe_timeout });
         }
     }

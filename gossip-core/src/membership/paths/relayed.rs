@@ -37,6 +37,11 @@ impl<P: Peer> Table<P> {
         self.state(index).profile().map_or((0, &[]), |profile| (profile.version, &profile.hints))
     }
 
+    /// Whether a member advertises relays, as it does behind NAT or a firewall.
+    pub(in crate::membership) fn is_behind_nat(&self, index: MemberIndex) -> bool {
+        Advert::split(self.hints(index).1).1.is_some()
+    }
+
     /// Like [`Self::takes_frames`], but also true if no packet has been received from the member yet.
     pub(crate) fn may_take_frames(&self, index: MemberIndex, now: Instant) -> bool {
         self.row(index).frames == Frames::Unheard || self.takes_frames(index, now)
@@ -117,7 +122,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let table = &*cx.table;
-        let open = table.sample(cx.rng, 1, |index| Advert::split(table.hints(index).1).1.is_none()).first().copied();
+        let open = table.sample(cx.rng, 1, |index| !table.is_behind_nat(index)).first().copied();
         // Sometimes pick a member that this node considers down, because such members may be the only ones still
         // running.
         let down = table.random_down(cx.rng).filter(|_| open.is_none() || cx.rng.below(4) == 0);

@@ -11,7 +11,6 @@ use crate::membership::table::row::{ME, MemberIndex};
 use crate::membership::{Intent, Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::relay::Advert;
 use crate::wire::membership::{Claim, Record};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
@@ -22,6 +21,10 @@ const EAGER_TRANSMISSIONS: u8 = 1;
 /// If more updates than this are queued, as after a partition, a member's recovery is gossiped like an ordinary update,
 /// without extra full transmissions.
 const MAX_EAGER_RECOVERIES: usize = 8;
+/// Number of times that a new address is announced: once immediately, and then once per gossip round.
+const ADDRESS_ANNOUNCEMENTS: u8 = 4;
+/// Number of members that receive each announcement of a new address.
+const ADDRESS_ANNOUNCEMENT_FANOUT: usize = 3;
 
 impl<P: Peer> Membership<P> {
     /// Applies `change` to this node's record, and publishes it with the next incarnation.
@@ -45,18 +48,27 @@ impl<P: Peer> Membership<P> {
         self.queue_update(cx, ME);
     }
 
-    /// Sends this node's record directly to several members after its address has changed.
+    /// Starts sending this node's record directly to other members, because its address has changed.
     ///
     /// Ordinary gossip sends the record only once, and the notices that follow are ignored because they come from an
-    /// unknown address. Members behind NAT are skipped, because their routers may drop packets from that address.
+    /// unknown address.
     pub(crate) fn announce_address(&mut self, cx: &mut Cx<'_, P>) {
+        self.address_announcements_left = ADDRESS_ANNOUNCEMENTS;
+        self.send_address_announcement(cx);
+    }
+
+    /// Sends the next announcement of a new address, if any is left.
+    ///
+    /// Members behind NAT are skipped, because their routers may drop packets from the new address. Suspected members
+    /// are included, because this node may have had no network until now.
+    pub(in crate::membership) fn send_address_announcement(&mut self, cx: &mut Cx<'_, P>) {
+        let Some(left) = self.address_announcements_left.checked_sub(1) else { return };
+        self.address_announcements_left = left;
         if !self.is_running() {
             return;
         }
         let table = &*cx.table;
-        let is_behind_nat = |index| Advert::split(table.hints(index).1).1.is_some();
-        let is_reachable = |index| table.row(index).status == Status::Alive && !is_behind_nat(index);
-        for index in table.sample(cx.rng, cx.config.membership.fanout, is_reachable) {
+        for index in table.sample(cx.rng, ADDRESS_ANNOUNCEMENT_FANOUT, |index| !table.is_behind_nat(index)) {
             self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Records(SmallVec::from_slice(&[ME])));
         }
     }
