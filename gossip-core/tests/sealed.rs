@@ -2,6 +2,8 @@
 
 #![cfg(all(feature = "broadcast", feature = "kv", feature = "sealed"))]
 
+use std::time::Duration;
+
 use gossip_core::kv::Scope;
 use gossip_core::wire::FLAG_ADDRESSED;
 use gossip_core::wire::membership::{Ping, Probe, Section};
@@ -192,6 +194,27 @@ fn a_node_that_was_put_back_to_an_earlier_state_is_soon_heard_again() {
     assert!(all_alive(&lab));
     let down = |event: &Event<u64>| format!("{event:?}").contains("Down");
     assert!(lab.nodes.values_mut().all(|node| !std::iter::from_fn(|| node.poll_event()).any(|event| down(&event))));
+}
+
+/// The suspended member keeps its replay windows, so its peers must not start again from a lower sequence number.
+#[test]
+fn a_suspended_member_rejoins_promptly_after_its_peers_have_forgotten_it() {
+    let mut config = Config::lan();
+    config.membership.forget_after = Duration::from_secs(60);
+    for suspended in 1..=3 {
+        let mut lab = Cluster::lab_with(3, &config, 0, |node| node.set_keyring(Instant::ZERO, keyring(&[1])));
+        lab.run(600);
+
+        let node = lab.nodes.remove(&suspended).unwrap();
+        lab.run(200);
+        assert!(lab.nodes.keys().all(|peer| lab.status(suspended, *peer).is_none()));
+        lab.nodes.insert(suspended, node);
+
+        lab.run(3);
+        for peer in 1..=3 {
+            assert_eq!(lab.status(suspended, peer), Some(Status::Alive), "node {suspended}, as seen by node {peer}");
+        }
+    }
 }
 
 #[test]

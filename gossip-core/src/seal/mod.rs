@@ -202,7 +202,9 @@ impl LocalGenerations {
 #[derive(Debug, Default)]
 struct Pairs {
     list: Vec<Pair>,
-    /// The last sequence number sent to a node outside the member table. Sequence numbers for new peers start above it.
+    /// The highest sequence number sent to any node, up to the cap in [`Self::begin_after`]. Numbers for new peers and
+    /// for nodes outside the member table start above it, because such a node might be a forgotten member that still
+    /// has its replay window.
     sent: u64,
 }
 
@@ -214,7 +216,6 @@ impl Pairs {
             self.list.resize(at + 1, Pair::default());
         }
         if self.list[at].peer != short {
-            self.begin_after(self.list[at].sent());
             self.list[at] = Pair::new(short, self.sent);
         }
         &mut self.list[at]
@@ -232,10 +233,16 @@ impl Pairs {
     /// Returns the next sequence number for the given receiver, or for an unaddressed packet.
     fn next<P: Peer>(&mut self, table: &Table<P>, to: Option<&Name>) -> u64 {
         if let Some(row) = to.and_then(|to| row_of(table, to)) {
-            return self.of(table, row).next();
+            return self.next_for_member(table, row);
         }
         self.sent += 1;
         self.sent
+    }
+
+    fn next_for_member<P: Peer>(&mut self, table: &Table<P>, index: MemberIndex) -> u64 {
+        let number = self.of(table, index).next();
+        self.begin_after(number);
+        number
     }
 }
 

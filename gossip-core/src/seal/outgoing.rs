@@ -134,7 +134,7 @@ impl<P: Peer> Seal<P> {
                 line,
                 from,
                 to: Some(to),
-                number: pair.next(),
+                number: self.pairs.next_for_member(seal_cx.table, row),
                 key: (line != preferred).then_some(preferred),
                 seen,
                 asks_who,

@@ -138,8 +138,7 @@ impl Pair {
     }
 
     /// Creates the state for a new generation of a member. Outgoing sequence numbers continue after `sent`, because
-    /// this node may have sent to the same generation before and then forgotten it. If the receiver has already seen
-    /// higher numbers, it reports them in a SEEN section.
+    /// this node may have sent to the same generation before and then forgotten it.
     pub(super) fn new(peer: u32, sent: u64) -> Self {
         Self { peer, sent, ..Self::default() }
     }
@@ -150,6 +149,7 @@ impl Pair {
         self.sent
     }
 
+    #[cfg(test)]
     pub(super) fn sent(&self) -> u64 {
         self.sent
     }
