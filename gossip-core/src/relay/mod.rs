@@ -203,7 +203,8 @@ impl<P: Peer> Relay<P> {
     pub(crate) fn queue_deferred(&mut self, now: Instant, envelope: Envelope<P>, bytes: &[u8]) -> bool {
         self.wake(now + SWEEP);
         self.unpolled[Lane::Datagram as usize] = Some(now);
-        let (is_own, has_capacity) = (envelope.is_own_frame, self.deferred.push(envelope, bytes));
+        let is_own = envelope.is_own_frame;
+        let has_capacity = self.deferred.push(envelope, bytes);
         self.own_fragments += usize::from(is_own && has_capacity);
         has_capacity
     }
