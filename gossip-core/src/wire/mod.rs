@@ -5,12 +5,14 @@
 //! are often identified by their *short name*, a 4-byte hash of their id and generation.
 //!
 //! ```text
-//! +---------+----------+-------------------------------+---------+-----+-----------+
-//! | version | checksum | sender: id, generation (full) | section | ... | ids, last |
-//! | flags 1 |        4 |      or 4-byte hash (short)   |         |     | optional  |
-//! +---------+----------+-------------------------------+---------+-----+-----------+
-//! section = tag (1), length (varint), body
+//! +----------------+-----------+----------------------------+---------+-----+------------+
+//! | version, flags | checksum  | sender: id and generation, | section | ... | id list    |
+//! | (1 byte)       | (4 bytes) | or short name              |         |     | (optional) |
+//! +----------------+-----------+----------------------------+---------+-----+------------+
+//! section = tag (1 byte), length (varint), body
 //! ```
+//!
+//! The last section lists the ids that other sections reference, and is omitted if it would be empty.
 
 #[cfg(feature = "kv")]
 pub mod average;

@@ -319,8 +319,8 @@ impl<'b> Writer<'b> {
         item.write(self)
     }
 
-    /// Prepends bytes to the signatures staged at the end of the buffer. If they do not fit, the enclosing section
-    /// rolls them back.
+    /// Prepends `bytes` to the signatures staged at the end of the buffer. Returns `NoSpace` if `bytes` does not fit,
+    /// in which case the enclosing call to `section` releases the reserved space.
     #[cfg(feature = "identities")]
     pub(super) fn stage_signature_bytes(&mut self, bytes: &[u8]) -> Result<(), NoSpace> {
         self.signatures_len += bytes.len();

@@ -1,5 +1,5 @@
-//! Local per-member state for failure detection, events and anti-entropy. It is stored separately from the table rows,
-//! which keeps the data that every packet needs compact.
+//! Local per-member state for failure detection, events and anti-entropy. It is stored separately so that the table
+//! rows, which are accessed for every packet, stay compact.
 
 use alloc::boxed::Box;
 
