@@ -264,7 +264,7 @@ impl<'a> Kv<'a> {
         self.len() == 0
     }
 
-    /// Returns the number of tombstones, which record deleted keys. They are evicted early if the store needs the
+    /// Returns the number of tombstones, which record deleted keys. Tombstones are evicted early if the store needs the
     /// space.
     pub fn tombstones(&self) -> usize {
         self.store.dead_entries().len() - self.store.dead_entries().expired()

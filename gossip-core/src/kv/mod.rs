@@ -386,8 +386,8 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Cancels any anti-entropy request, comparison or download that is waiting for a member that is no longer alive,
-    /// because it would block repairs with other members. Waiting for it to time out could take minutes if the
+    /// Cancels any anti-entropy request, comparison or download that is waiting for a member that is no longer alive.
+    /// Such an operation would block repairs with other members until its timeout, which can be minutes long if the
     /// round-trip times were measured during a latency spike.
     fn cancel_departed_repairs(&mut self, cx: &Cx<'_, P>) {
         let is_gone = |addr: &P| cx.table.find_addr(addr).is_none();

@@ -47,8 +47,8 @@ impl<P: Peer> KvState<P> {
 
         let unseen = self.unseen((writer, delta.after + 1, delta.through));
         let depends_on_missing_writes = self.merge_delta(cx, delta);
-        // The sender omitted these writes as superseded, but the writes that superseded them may never arrive. Record
-        // them in `doubts`, so that they are still accepted later.
+        // The sender omits superseded writes from a delta, but the writes that superseded them may never arrive. Record
+        // each omitted write in `doubts`, so that it is still accepted if it arrives later.
         for (first, last) in unseen {
             if !self.store.holds_all(writer, first, last) && *self.unseen((writer, first, last)) != [(first, last)] {
                 self.doubt_skipped((writer, first, last));

@@ -27,8 +27,8 @@ const MAX_DIFFERENCES: usize = 256;
 const MAX_ANSWERED: usize = 32;
 /// Maximum number of rejected keys that are remembered.
 const MAX_REJECTED: usize = 4096;
-/// How long this node remembers that a large key exceeded its limits, and so avoids downloading it again. The time is
-/// limited because a set or map may fit later, once the local copy has shrunk.
+/// The maximum time for which this node avoids downloading a large key again after rejecting it for exceeding a limit.
+/// The time is limited because a set or map may fit later, once the local copy has shrunk.
 const REJECTION_LIFETIME: Duration = Duration::from_secs(3600);
 
 #[derive(Debug)]

@@ -35,7 +35,8 @@ impl Coverage {
         self.listed == Listed::All && self.awaited.is_empty()
     }
 
-    /// Records that this node has seen all of the other member's writes. Call this when their fingerprints are equal.
+    /// Records that this node has seen all of the other member's writes. Call this when that member's fingerprint
+    /// equals this node's.
     pub(in crate::kv) fn complete(&mut self) {
         self.listed = Listed::All;
         self.awaited.clear();

@@ -1,7 +1,8 @@
 //! Tracks anti-entropy responses that were sent over a stream and may not have arrived yet.
 //!
-//! A member repeats its request if the response is late. Responding with more frames would queue duplicates behind the
-//! first ones until the transport drops them, so a repeated request is answered with datagrams instead.
+//! A member repeats its request if the response is late. Responding with more frames would pile up duplicates behind
+//! the original response until the transport starts dropping frames, so a repeated request is answered with datagrams
+//! instead.
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -1,7 +1,7 @@
 //! Anti-entropy for a *partial replica*: a node that has rejected keys because of its storage limits.
 //!
 //! Such a node never sees all writes, so it needs two additional repairs, both rate-limited. It explicitly requests the
-//! reserved keys that tasks and the committee depend on. It also runs a periodic key-by-key comparison, to learn of
+//! reserved keys used by the task queue and the committee. It also runs a periodic key-by-key comparison, to learn of
 //! deletions whose tombstones have been garbage-collected.
 
 use alloc::vec::Vec;
@@ -25,7 +25,7 @@ const MAX_WRITERS: usize = 8;
 /// If no member has resent a rejected write for this long, the write may have been lost permanently, so the record of
 /// its rejection may be cleared.
 const MAX_SILENCE: Duration = Duration::from_secs(3600);
-/// The minimum interval between requests for the reserved keys that tasks and the committee depend on.
+/// The minimum interval between requests for the reserved keys used by the task queue and the committee.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of members whose reserved keys one request covers.
 const MEMBERS_PER_REQUEST: usize = 16;

@@ -128,8 +128,8 @@ impl<P: Peer> KvState<P> {
         self.withdraw_answers(from.addr, Span { after: page.after, through: end });
         let mut ranges: SmallVec<[Range; 2]> = SmallVec::new();
         let size = |runs: &[(u64, u64)]| runs.iter().fold(0_u64, |sum, run| sum.saturating_add(run.1 - run.0 + 1));
-        // `lacking` counts the writes that this node is missing. `lacks` holds the first and last of their writers, in
-        // sort order.
+        // `lacking` counts the writes that this node is missing. `lacks` holds the first and last writer, in sort
+        // order, that made any of those writes.
         let (mut lacking, mut lacks, mut more) = (0_u64, None, false);
         let mut lack = |writer: Identity, runs: &[(u64, u64)]| {
             if !runs.is_empty() {
@@ -166,8 +166,8 @@ impl<P: Peer> KvState<P> {
         // behind.
         if lacking.max(versions) <= MANY_VERSIONS {
             self.mismatched_pages = self.mismatched_pages.wrapping_add(1);
-            // This page shows no missing writes, so the difference must be in another page. There may be many pages to
-            // search, so compare keys instead.
+            // If this page shows no missing writes and covers only some writers, the difference must be in another
+            // page. There may be many pages to search, so compare keys instead.
             let is_elsewhere =
                 lacking + versions == 0 && (page.cut || page.after.is_some()) && !self.is_pull_paced(cx.now);
             let is_same = page.fingerprints.0 == self.context.fingerprint();
@@ -317,8 +317,8 @@ impl<P: Peer> KvState<P> {
     fn write_ranges(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: &mut DeltaIntent, packet: &mut Writer<'_>) {
         let DeltaIntent { ref mut ranges, packets, more } = *intent;
         let (mut done, mut passed_over, mut empty) = (0, 0, packet.len());
-        // Announce each large key only once. A counter may contain the writes of thousands of writers, and one
-        // announcement covers them all.
+        // Announce each large key only once. A key that holds a counter may contain writes from thousands of writers,
+        // and one announcement covers them all.
         let mut announced = gossip_crdt::Context::new();
         while let Some((writer, first, last)) = ranges.get(done).copied() {
             if cfg!(feature = "values") && announced.contains(&Dot::new(writer, last)) {

@@ -1,4 +1,4 @@
-//! Write acknowledgements, which let the application wait until other members have a write to the key-value store.
+//! Write acknowledgements, which let the application wait until a key-value write has reached other members.
 //!
 //! This node sends the write to each member that is alive when the wait starts, along with a request for a *receipt*,
 //! which lists the writes that the member has seen. It retries until the member confirms the write. A member also

@@ -40,7 +40,7 @@ pub(in crate::kv) struct Report {
     begun: Instant,
     pub(in crate::kv) deadline: Instant,
     differences: BTreeMap<Key, KeyDifference>,
-    /// The keys to send once all of the other member's entries have arrived. If they were sent earlier, the other
+    /// The keys to send once all of the other member's entries have arrived. If these keys were sent earlier, the other
     /// member would merge them before responding, which would hide the difference.
     ours: Vec<Slot>,
     is_sent: bool,
@@ -151,8 +151,8 @@ impl Report {
         Some(self.differences.entry(key.clone()).or_default())
     }
 
-    /// Adds the concurrent values (siblings) that the other member sent separately to the report, so that it lists all
-    /// of that member's versions of each large key.
+    /// Completes the report's list of the other member's versions of each large key, by adding the concurrent values
+    /// (siblings) that were sent separately.
     fn add_siblings(&mut self, store: &Store) {
         for dot in self.announced.iter() {
             let found = store.find(&dot.into()).filter(|(_, item)| sibling(item, dot).is_some());
@@ -233,7 +233,7 @@ impl<P: Peer> KvState<P> {
         self.begin(cx, with, Some(report));
     }
 
-    /// Adds the size of a message sent to a member to the report's traffic statistics.
+    /// Adds the size of an outgoing message to the report's traffic statistics.
     pub(in crate::kv) fn record_sent(&mut self, to: &P, part: Role, bytes: usize) {
         let Some(report) = self.comparison.report(to).filter(|_| bytes > 0) else { return };
         match part {

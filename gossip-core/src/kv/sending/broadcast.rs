@@ -1,4 +1,4 @@
-//! Broadcasts this node's new writes to the key-value store, and applies the broadcasts of other members.
+//! Broadcasts this node's new key-value writes, and applies the broadcasts of other members.
 //!
 //! A node numbers its writes with a counter. Each message contains one *delta*: the writes in a range of counters,
 //! except those that have since been overwritten. Delivery is best effort, and anti-entropy repairs any losses.
@@ -214,8 +214,8 @@ impl<P: Peer> KvState<P> {
         let DeltaMessage { payload, last_counter } = message;
         let options = SendOptions::new().expires(message_lifetime(cx, payload.len()));
         let payload = if payload.len() > cx.config.transport.datagram_mtu {
-            // Free the buffer's spare capacity: broadcast keeps the buffer, but counts only its length against its
-            // limit.
+            // Free the buffer's spare capacity. The broadcast protocol retains the buffer, but only the used bytes
+            // count against the protocol's memory limit.
             Payload::Owned(payload.into_boxed_slice().into())
         } else {
             Payload::Borrowed(&payload)

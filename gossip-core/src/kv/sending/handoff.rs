@@ -42,8 +42,8 @@ impl WriteHandoff {
         self.last_counter == 0 || self.confirmed_targets & target != 0
     }
 
-    /// Starts a round of the handoff: asks each live target that has not confirmed all of this node's writes to list
-    /// the ones that it has seen.
+    /// Starts a round of the handoff by requesting a receipt from each live target that has not yet confirmed all of
+    /// this node's writes.
     pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, kv: &mut KvState<P>, targets: &HandoffTargets) {
         self.has_started_repair = false;
         for (_, to) in targets.live(cx.table).filter(|(target, _)| !self.is_held_by(*target)) {

@@ -1,4 +1,4 @@
-//! Replicates new writes to the key-value store. Anti-entropy (see `repair`) recovers any that are lost.
+//! Replicates new key-value writes to the other members. Anti-entropy (see `repair`) recovers any that are lost.
 //!
 //! - `broadcast` sends them as broadcast messages, using `pending` to send only the changes to large keys.
 //! - `push` sends them to random members if the broadcast tree is not in use.

@@ -64,8 +64,8 @@ impl PreviousState {
 
 /// Whether the item's encoding is at least `len` bytes long.
 ///
-/// Every dot is encoded with a node id. In a large set or map, these ids alone add up to `len` bytes, which avoids
-/// computing the full size.
+/// Every dot is encoded with a node id. In a large set or map, these ids alone can reach `len` bytes, in which case the
+/// full size does not need to be computed.
 fn is_at_least(item: &Item, len: usize) -> bool {
     let mut id_bytes = 0;
     item.content().dots(&mut |writer, _| id_bytes += writer.id.as_bytes().len());

@@ -1,5 +1,5 @@
-//! Spreads new writes to the key-value store as rumours if the broadcast tree is not in use, and converts keys to and
-//! from their wire format.
+//! Spreads new key-value writes as rumours if the broadcast tree is not in use, and converts keys to and from their
+//! wire format.
 //!
 //! A *rumour* is a write that this node pushes to a few random members. Each member that has not seen it forwards it in
 //! the same way (rumour mongering, "infect and die"). Anti-entropy repairs any losses.
@@ -235,7 +235,7 @@ pub(in crate::kv) fn finish_decoded_item(entry: &Entry<'_>, mut item: Item, now:
     Some((key_of(entry), item))
 }
 
-/// Returns the entry's key with its scope. If the key has an owner, that is the entry's writer.
+/// Returns the entry's key with its scope. The owner of a member-owned key is the member that wrote the entry.
 pub(in crate::kv) fn key_of(entry: &Entry<'_>) -> Key {
     let scope = if entry.own { Scope::Own(entry.writer.id) } else { Scope::Shared };
     Key::new(scope, entry.key)
