@@ -70,7 +70,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles an ack. Pings are sent for several purposes, and the ping number identifies which one applies.
+    /// Handles an ack. Pings are sent for several purposes, and the ping number in the ack identifies the purpose.
     pub(super) fn handle_ack(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, probe: Probe) {
         if self.on_check_ack(cx, from, probe.number) {
             self.mark_known_by_sender(cx, from);
@@ -113,9 +113,9 @@ impl<P: Peer> Membership<P> {
 
         let timeout = response_timeout(cx, row);
         if let Some(number) = cx.uplink.backlog.ask(cx.now, timeout, cx.rng) {
-            // Limit the packet size to keep gossip from being piggybacked on these pings, because they all go to the
-            // same member. A leaving node sets no limit, because it needs the piggybacked data to learn which of its
-            // writes others are missing.
+            // These pings all go to the same member, so limit their size to keep gossip from being piggybacked on them.
+            // A leaving node sets no limit, because it needs the piggybacked data to learn which of its writes have not
+            // reached other members.
             let max_len = self.accepts_commands().then_some(crate::path::size::SHORT as u32);
             let to = Target { max_len, ..Target::to(addr) };
             self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
@@ -181,8 +181,8 @@ impl<P: Peer> Membership<P> {
         let can_recheck = from.is_known() && from.lane == Lane::Datagram && cx.table.row(index).member == from.sender;
         let is_outdated = applied == Applied::Older && (!can_recheck || self.may_correct(cx, from, index));
         if is_outdated || has_other_address {
-            // The table lists the joiner as down, with a later generation, or at another address. Send it that record,
-            // so that it can publish a newer one.
+            // The table lists the joiner as down, with a later generation, or at another address. Send the joiner that
+            // record, so that it can publish a newer one.
             self.intents.push(cx.stats, to.clone(), Intent::Records(SmallVec::from_slice(&[index])));
         }
 
@@ -250,14 +250,15 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Handles `WHO_ARE_YOU`, which means that the sender cannot resolve this node's short name (a 4-byte hash of its
-    /// identity). Later packets to it carry the full identity.
+    /// identity). Later packets to that sender carry the full identity.
     pub(super) fn handle_who_are_you(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if let Some(index) = cx.table.find_addr(from.addr) {
             cx.table.row_mut(index).knows_me = false;
         }
     }
 
-    /// Records that the sender knows this node's identity. Packets to it can then carry the 4-byte short name instead.
+    /// Records that the sender knows this node's identity. Packets to the sender can then carry this node's 4-byte
+    /// short name instead of the full identity.
     fn mark_known_by_sender(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if let Some(index) = from.row.filter(|_| from.is_known() || !self.signing.is_on()) {
             cx.table.row_mut(index).knows_me = true;

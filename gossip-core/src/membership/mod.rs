@@ -383,8 +383,8 @@ impl<P: Peer> Protocol<P> for Membership<P> {
             }
             Intent::ConflictProbe(number) | Intent::Goodbye(number) => {
                 // Include this node's record. In a goodbye, the record announces that this node is leaving. In a probe
-                // for a duplicate id, it makes the request longer than the response, which the receiver's
-                // anti-amplification limit would otherwise block.
+                // for a duplicate id, it makes the request longer than the response. Otherwise the receiver's
+                // anti-amplification limit would block the response.
                 self.write_records(cx, &[ME], packet);
                 Section::Ping(Ping { probe: Probe { number, fingerprint }, promise: 0 })
             }

@@ -77,7 +77,7 @@ impl<P: Peer> Membership<P> {
             self.rejoin_if_isolated(cx);
         }
         // On the small side of a partition, only a few members can search for the rest of the cluster, so each of them
-        // tries more often.
+        // pings the down members more often.
         if self.is_in_minority(cx.table) && cx.table.alive() <= cx.config.membership.suspicion.observers {
             self.ping_a_down_member(cx);
         }

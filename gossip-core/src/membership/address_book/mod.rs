@@ -72,8 +72,8 @@ impl<P: Peer> AddressBook<P> {
         self.plan(cx);
     }
 
-    /// Removes an address that no DNS name resolves to any more. Returns false if the address is kept because it was
-    /// also passed to `join`.
+    /// Removes an address because no DNS name resolves to it any more. Returns false if the address is kept because it
+    /// was also passed to `join`.
     pub(crate) fn remove_name(&mut self, addr: &P) -> bool {
         match self.entries.get_mut(addr) {
             Some(entry) if entry.source == AddressSource::Join => return false,

@@ -42,8 +42,8 @@ pub(super) struct Restored<P> {
     /// member's current hints arrive later, with its profile.
     hinted: Vec<SavedMember<P>>,
     expires_at: Instant,
-    /// The cluster size before the restart, which is used to estimate how many members are absent. It is 0 if their ids
-    /// are known, because no estimate is needed then.
+    /// The cluster size before the restart, which is used to estimate how many members are absent. It is 0 if the
+    /// absent members' ids are known, because no estimate is needed then.
     cluster_size: usize,
 }
 
@@ -129,8 +129,8 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let config = &cx.config.membership;
-        // The list starts with the members that were live, but the snapshot does not record how many there were.
-        // Therefore try both the first entries and some random ones.
+        // The members that were live come first in the list, but the snapshot does not record where they end, so try
+        // both the first entries and some random ones.
         let random = (0..INITIAL_JOINS / 2).map(|_| &members[cx.rng.below(members.len())]);
         let first = if members.len() <= INITIAL_JOINS { INITIAL_JOINS } else { INITIAL_JOINS / 2 };
         let asked: Vec<_> = members.iter().take(first).chain(random).collect();

@@ -129,8 +129,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Sends the next ping that verifies a report that a member is down or has left. If the last ping has gone
-    /// unanswered, accepts the report instead.
+    /// Sends the next ping to verify a report that a member is down or has left. If the last ping has gone unanswered,
+    /// accepts the report instead.
     fn verify_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) {
         let Some(check) = self.checks.get(cx.table, index) else { return };
         // Failure and leave reports are verified without indirect probes, so they need more direct pings, especially on
@@ -154,8 +154,8 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Adds the report that a member is down or has left to a packet for that member, so that the member can refute it.
-    /// This happens only after the first ping that verifies the report and before the second, and never while false
-    /// reports are frequent.
+    /// This node verifies such a report with several pings, and adds it only between the first and the second. Nothing
+    /// is added while false reports are frequent.
     pub(crate) fn write_claim_against(
         &self,
         now: Instant,

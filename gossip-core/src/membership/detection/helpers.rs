@@ -85,8 +85,9 @@ impl<P: Peer> Membership<P> {
             cx.table.signals.raise(Signal::NoHelperReplies);
         }
         for helper in helpers {
-            // A helper that is far from this node may be equally far from the target. However, do not wait for helpers
-            // that are slow to read their packets, or whose ack timeout exceeds the suspicion timeout.
+            // Use the longest ack timeout, because a helper that is far from this node may be equally far from the
+            // target. Ignore helpers that are slow to read their packets, or whose ack timeout exceeds the suspicion
+            // timeout.
             let timeout = ack_timeout(cx, helper);
             if !timing::is_peer_delayed(cx, helper) && timeout <= config.suspicion.patience {
                 longest_timeout = longest_timeout.max(timeout);

@@ -6,8 +6,9 @@
 //! an unverified *claim*, and ping the suspect before they accept it. Any node that gets an ack sends a *veto*, which
 //! cancels the suspicion.
 //!
-//! Observers are selected from the members that this node does not suspect, so any two survivors form a quorum. A node
-//! that gets neither confirmations nor a veto decides alone, after a longer timeout.
+//! Observers are selected from the members that this node does not suspect, so failed observers are replaced and even
+//! two surviving members can form a quorum. A node that gets neither confirmations nor a veto decides alone, after a
+//! longer timeout.
 
 use core::time::Duration;
 
@@ -211,7 +212,7 @@ impl<P: Peer> Membership<P> {
             cx.stats.claims += 1;
             self.expedite_check(cx, index);
             // Forward the failure or leave report before verifying it, unless many recent reports were false or this
-            // node may be partitioned. Receivers discard it if the member responds to them.
+            // node may be partitioned. Each receiver discards the report if the member responds to its pings.
             if !self.false_verdicts.are_frequent(cx.now) && !self.is_in_minority(cx.table) {
                 self.queue_update(cx, index);
             }
@@ -372,8 +373,8 @@ impl<P: Peer> Membership<P> {
             check.silent_since = check.silent_since.min(silent_since);
         }
         let accuser_timeout = Duration::from_millis(u64::from(suspicion.patience) * 100);
-        // Only record the report here, and decide when the next ping is due. A process that has stalled reads many
-        // stale reports in a burst, and must not declare the suspect down because of them.
+        // Only record the report here, and leave the decision until the probe's timer next fires. A process that has
+        // stalled reads many stale reports in a burst, and must not declare the suspect down because of them.
         check.accusations().accuse(cx.now, cx.table, from.sender.id, accuser_timeout);
     }
 

@@ -1,7 +1,7 @@
 //! Selects the member that this node pings in each protocol period (`probe_interval`).
 //!
 //! The node pings its own [observers] in rotation. These pings act as heartbeats: each ping [promises](super::promises)
-//! the time of the next one, so an observer notices immediately when this node stops responding.
+//! the time of the next one, so an observer notices as soon as a ping from this node is overdue.
 //!
 //! Every fifth ping instead goes to the next member of a *round*, which is a shuffled list of all live members (SWIM
 //! §4.3). This ensures that every member is probed even if its observers have failed.

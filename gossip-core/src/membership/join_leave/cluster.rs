@@ -17,7 +17,7 @@ use crate::wire::{Writer, read_peer, tag};
 
 /// One ping in this many carries the cluster id.
 const PINGS_PER_CLUSTER_ID: u32 = 16;
-/// The flag in a CLUSTER section which states that the sender's application configured the receiver as a contact.
+/// A flag in the CLUSTER section. It states that the sender's application configured the receiver as a contact.
 const IS_CONTACT: u8 = 1;
 
 #[derive(Debug, Default)]

@@ -14,8 +14,8 @@ pub(in crate::membership) const MAX_HANDSHAKES: usize = 64;
 const ATTEMPTS_BEFORE_BACKOFF: u32 = 3;
 /// Maximum number of times that the retry interval doubles.
 const MAX_DOUBLINGS: u32 = 2;
-/// Maximum wait for a contact's second response, in units of `join_retry`. The wait is based on how long the first
-/// response took, and is capped because that response may have been slow only because the contact was down.
+/// Maximum wait for a contact's WELCOME, in units of `join_retry`. The wait is based on how long the contact took to
+/// return its cookie, and is capped because that first response may have been slow only because the contact was down.
 const MAX_RESPONSE_WAIT: u32 = 8;
 /// Number of retries that reuse a cookie, so that one lost packet does not restart the handshake. Later retries omit
 /// the cookie, because a contact that has restarted may be unable to decrypt requests that have a cookie.

@@ -16,8 +16,8 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(in crate::membership) struct Joining<P> {
     unknown_sender: Option<UnknownSender<P>>,
-    /// The address of the last member that was sent a join request because its packets showed a newer generation than
-    /// the table has, which means that it has restarted.
+    /// The address of the last restarted member to which this node sent a join request. A member has restarted if its
+    /// packets show a newer generation than the table has.
     pub(in crate::membership) restarted: Option<P>,
     pub(in crate::membership) peer_status: PeerStatus,
 }
@@ -52,9 +52,9 @@ impl<P: Peer> Joining<P> {
         self.unknown_sender.as_ref().map(|sender| sender.at)
     }
 
-    /// Records an unknown node that has probed this one. Usually the gossip about that node is still in flight. If not,
-    /// either this node has lost its state or two clusters need to merge. A single join resolves either case, so only
-    /// one sender is tracked at a time.
+    /// Records an unknown node that has probed this one. Usually the gossip about that node is still in flight.
+    /// Otherwise, either this node has lost its state or two clusters need to merge. A single join resolves either
+    /// case, so only one sender is tracked at a time.
     pub(in crate::membership) fn notice(
         &mut self,
         now: Instant,

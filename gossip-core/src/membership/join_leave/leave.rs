@@ -1,5 +1,5 @@
-//! Graceful leave. The node first hands off any data that no other member may have yet, and then gossips a leave
-//! announcement (its *goodbye*). It can also announce the departure of a member that is down.
+//! Graceful leave. The node first hands off any data that may not have reached another member yet, and then gossips a
+//! leave announcement (its *goodbye*). It can also announce the departure of a member that is down.
 
 use gossip_collections::SmallVec;
 
@@ -30,8 +30,8 @@ pub(in crate::membership) enum Phase {
         until: Instant,
         next: Instant,
     },
-    /// The leave announcement is being gossiped. This node stops at the deadline `until` at the latest. It does not
-    /// stop early before the time `asked`, so that it can still respond to pings.
+    /// The leave announcement is being gossiped. This node stops at the deadline `until` at the latest. It may stop
+    /// sooner, but keeps responding to pings at least until the time `asked`.
     Leaving {
         until: Instant,
         asked: Instant,

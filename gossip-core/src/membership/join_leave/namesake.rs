@@ -118,8 +118,8 @@ impl<P: Peer> Membership<P> {
             }
             return same;
         }
-        // Refute the first conflicting record immediately. If more follow, the two nodes may be overriding each other's
-        // records, so wait for the result of a probe before each further refutation.
+        // Refute the first conflicting record immediately. If more such records follow, the two nodes may be overriding
+        // each other's records, so wait for the result of a probe before each further refutation.
         let first = self.namesakes.asked.is_none_or(|at| cx.now.since(at).as_secs() >= REPORT_INTERVAL_S);
         let waits = same && !(first && record.incarnation > mine.incarnation);
         self.namesakes.asked = Some(cx.now);

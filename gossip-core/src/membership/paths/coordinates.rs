@@ -31,8 +31,8 @@ const ERROR_DIVISOR: i64 = 4;
 /// A sample's deviation is clamped to this many nanoseconds, so one sample moves the coordinate by at most half of this
 /// value.
 const MAX_DEVIATION: i64 = 50_000_000;
-/// One in this many acks to heartbeat pings carries the coordinate. Acks to the pings that go to random members always
-/// carry it, so overall one ack in four does.
+/// The coordinate is included in the ack for one heartbeat ping in this many. It is always included in the ack for a
+/// ping to a random member (every fifth ping), so overall one ack in four carries it.
 const SEND_EVERY: u32 = 16;
 /// A node with fewer samples than this includes its coordinate in every ack.
 const WARM_UP_SAMPLES: u8 = 64;

@@ -28,7 +28,8 @@ impl<P: Peer> Membership<P> {
         let Some(peer) = self.size_prober.due(cx.now) else { return };
         let wait =
             cx.table.find_addr(peer).map(|row| cx.table.response_timeout(row).max(cx.config.membership.probe_timeout));
-        // Three probes suffice on a path with no other loss (RFC 8899, section 5.1.2: MAX_PROBES).
+        // On a path without random packet loss, three lost probes show that the packet is too large (RFC 8899, section
+        // 5.1.2: MAX_PROBES).
         let enough = cx.table.loss.significant_streak() - 1;
         match self.size_prober.step(enough, wait.map(|wait| cx.now + wait)) {
             Step::Ping { to, long, short } => {

@@ -115,8 +115,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Rejoins if this node receives no packets, because its datagrams may be blocked. A join request is the only
-    /// packet that gets a response over the stream lane from members that do not know this node or consider it down.
+    /// Rejoins if this node receives no packets, because its datagrams may be blocked. If a member does not know this
+    /// node or considers it down, the member responds over the stream lane only to a join request.
     pub(in crate::membership) fn rejoin_if_isolated(&mut self, cx: &mut Cx<'_, P>) {
         if cx.config.transport.stream.is_none() || !self.is_isolated(cx) {
             return;

@@ -1,5 +1,6 @@
-//! Partitions the member table into buckets by id hash (*position*) for anti-entropy. Each bucket has a checksum of its
-//! live members for comparing tables, and a linked list of its rows for range queries without a full scan.
+//! Partitions the member table into buckets for anti-entropy, by the hash of each member's id (its *position*). Each
+//! bucket has a checksum of its live members for comparing tables, and a linked list of its rows for range queries
+//! without a full scan.
 
 use alloc::boxed::Box;
 

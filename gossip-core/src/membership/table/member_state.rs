@@ -47,8 +47,8 @@ pub(in crate::membership) struct MemberState {
     pub(super) list_position: u32,
     /// Index of the in-flight probe of this member, or [`checks::NONE`].
     pub(in crate::membership) check: u16,
-    /// The number of the last received anti-entropy packet (*page*) that listed this member. If a page covers the
-    /// member's range but does not list it, the page's sender is missing the member.
+    /// The sequence number of the last received anti-entropy packet (*page*) that listed this member. Each page covers
+    /// a range of id hashes. If a page omits a member in its range, the page's sender is missing that member.
     pub(in crate::membership) page: u16,
     /// The member's relative probability of being selected as a gossip target.
     pub(in crate::membership) weight: u16,

@@ -19,7 +19,8 @@ impl<P: Peer> Table<P> {
         let mut drawn = Sample::new();
         let others = self.live().len() - usize::from(self.row(ME).status.is_live());
         let wanted = count.min(others);
-        // Use rejection sampling for a large table, where it rarely misses. A small table is filtered and shuffled.
+        // Use rejection sampling for a large table, where draws are rarely rejected. A small table is filtered and
+        // shuffled.
         if self.live().len() > 4 * count + 8 {
             for _ in 0..4 * count + 8 {
                 let index = MemberIndex(self.live()[rng.below(self.live().len())]);

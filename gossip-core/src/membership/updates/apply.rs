@@ -208,7 +208,7 @@ impl<P: Peer> Membership<P> {
         if !status.is_live() {
             let tombstone = Tombstone { member: record.member, incarnation: record.incarnation, at: cx.now };
             self.tombstones.push_back((cx.now + cx.config.membership.forget_after, tombstone));
-            // Members that fail repeatedly leave obsolete tombstones behind.
+            // Purge the obsolete tombstones that accumulate when members fail repeatedly.
             if self.tombstones.len() > Self::max_tombstones(cx.table.len()) {
                 self.tombstones.retain(|(_, tombstone)| tombstone.current_row(cx.table).is_some());
             }
@@ -357,8 +357,8 @@ impl<P: Peer> Membership<P> {
         explain!(WARN, incarnation, "record refuted: other members have this node as down, or in another state");
         cx.stats.refutations += 1;
         cx.table.signals.raise(crate::relay::Signal::Refuted);
-        // Count this as a refutation, so that the new record gets the extra retransmissions that are given to a member
-        // that appeared to fail.
+        // Record the refutation in this node's own state, so that the new record gets extra retransmissions like that
+        // of any member that has recovered from an apparent failure.
         cx.table.state_mut(ME).health_mut().refutations.record(cx.now);
         let mut answer = cx.table.record(ME);
         if incarnation < MAX_INCARNATION {

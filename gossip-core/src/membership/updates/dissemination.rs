@@ -99,9 +99,9 @@ impl<P: Peer> Membership<P> {
         if urgent { full } else { EAGER_TRANSMISSIONS }
     }
 
-    /// Handles a gossiped record. If the same alive record is queued locally, receiving it counts as one of this node's
-    /// transmissions (the "feedback" variant of rumour mongering in Demers et al., PODC 1987 §1.4). This does not apply
-    /// to failures and departures.
+    /// Handles a gossiped record. If the record reports the member as alive and is already queued locally, receiving it
+    /// counts as one of this node's transmissions (the "feedback" variant of rumour mongering in Demers et al., PODC
+    /// 1987 §1.4). This does not apply to failures and departures.
     pub(in crate::membership) fn handle_update(
         &mut self,
         cx: &mut Cx<'_, P>,

@@ -1,9 +1,9 @@
 //! Lazy push for membership updates, as in Plumtree (Leitao, Pereira, Rodrigues, SRDS 2007 §3).
 //!
 //! An ordinary update is sent in full once and then announced with five-byte *notices*, and members that are missing
-//! the record request it. Failures and departures are always sent in full. Notices save bandwidth when many members
-//! join, because most updates then reach members that already have them, and a full record is six times as long as a
-//! notice.
+//! the record request it. Failures and departures are always sent in full. A notice is a sixth of the size of a full
+//! record. This saves bandwidth when many members join, because most transmissions then go to members that already have
+//! the update.
 
 use core::time::Duration;
 
@@ -101,7 +101,8 @@ impl<P: Peer> Membership<P> {
                 Some(index) if cx.table.row(index).incarnation >= incarnation => {}
                 // The table is full of live members, so the record would be rejected.
                 None if cx.table.live().len() >= cx.config.membership.max_members => {}
-                // An unknown address gets no request, so its notices must not suppress requests to other members.
+                // Records are never requested from an unknown address. Do not mark this one as requested, because that
+                // would keep this node from requesting it from another member.
                 _ if !from.is_known() => {}
                 _ if self.lazy.should_request(
                     cx.stats,

@@ -46,8 +46,9 @@ pub(in crate::membership) struct Profiles {
     wanted: BTreeSet<MemberIndex>,
     /// Last member of the previous request. The next request continues after it.
     cursor: Option<MemberIndex>,
-    /// The contact through which this node last joined. It is the fallback source of profiles, because a transport that
-    /// needs a member's hints to connect may be unable to reach any other member until their profiles arrive.
+    /// The contact through which this node last joined. It is the fallback source of profiles, because some transports
+    /// need the hints in a member's profile to connect to that member. Until profiles arrive, the contact may be the
+    /// only reachable member.
     pub(in crate::membership) contact: Option<MemberIndex>,
     /// Number of gossip rounds until profiles are requested from `contact`.
     rounds_until_contact: Option<u8>,

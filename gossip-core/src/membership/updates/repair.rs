@@ -21,10 +21,10 @@ use crate::wire::{NoSpace, Writer, tag};
 const MAX_RUNS: usize = 4;
 /// Maximum number of packets sent for one run of buckets.
 const PAGES_PER_RUN: u8 = 2;
-/// The sender of a digest is assumed to be a new joiner if this node has more than this many members per bucket of the
-/// digest.
+/// The sender of a digest is assumed to be a new joiner if this node's live member count, divided by the digest's
+/// bucket count, exceeds this value.
 ///
-/// A digest's size follows the size of the sender's table, so such a sender knows far fewer members than this node.
+/// The bucket count grows with the sender's table, so such a sender knows far fewer members than this node.
 const JOINER_MEMBERS_PER_BUCKET: usize = 64;
 /// Maximum number of requests with which a joiner fetches the member table. After that, it relies on regular
 /// anti-entropy.
@@ -36,8 +36,8 @@ const LARGE: usize = 64;
 const MAX_SERVED: u32 = 5;
 /// The window of the rate limit on table transfers.
 const PERIOD: Duration = Duration::from_millis(250);
-/// Limits the response to a page (one packet) of a peer's member table. Records that the peer is missing are added only
-/// until the response has this many records.
+/// Limits the number of records sent back after receiving a page (one packet) of a peer's member table. Once the
+/// response has this many records, this node stops searching for others that the peer is missing.
 const MAX_CORRECTIONS: usize = 128;
 
 /// Number of comparisons without a table change before exponential backoff starts. The backoff is needed because tables
@@ -140,8 +140,8 @@ impl<P: Peer> Repair<P> {
 
     /// Returns the number of live members that failure detection assumes.
     ///
-    /// A joiner that has only ever known its contact uses the count from WELCOME. Otherwise it would assume that the
-    /// cluster has only two members, and declare the contact down without waiting for other observers.
+    /// A joiner that has only ever known its contact uses the count from WELCOME. Without that count, it would assume
+    /// that the cluster has only two members, and declare the contact down without waiting for other observers.
     pub(in crate::membership) fn estimated_live(&self, table: &Table<P>) -> usize {
         let reported = if table.peak() <= 2 { self.expected } else { 0 };
         table.live().len().max(reported)

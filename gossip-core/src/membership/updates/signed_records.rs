@@ -111,8 +111,8 @@ impl<P: Peer> Membership<P> {
                 return if signer.takes_passes(sender.id) { Ok(Proof::Shared) } else { Err(PacketError::Denied) };
             }
         }
-        // Treat a member that was removed for lacking a signature as unauthenticated instead of rejecting it, because
-        // it may still present one.
+        // If a member was removed because its record was unsigned, it may still present a signature later. Treat its
+        // packets as unauthenticated instead of rejecting them.
         let gone = |row: MemberIndex| !cx.table.row(row).status.is_live() && !signer.has(row);
         let was_removed = !signer.takes_unsigned() && row.is_some_and(gone);
         // Any member could impersonate a generation that is not in the table, because there is no pairwise key for it.
@@ -291,8 +291,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Signs the declaration that a member is down or has left with this node's key, unless another member has already
-    /// signed it. Call this before applying the declaration.
+    /// Uses this node's key to sign the declaration that a member is down or has left, unless another member has
+    /// already signed it. Call this before applying the declaration.
     pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, P>, index: MemberIndex, claimed: PendingClaim) -> PendingClaim {
         let Some(signer) = &mut self.signing.0 else { return claimed };
         let own = signer.sign_verdict(cx, index, claimed.claim);

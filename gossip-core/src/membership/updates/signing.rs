@@ -27,7 +27,7 @@ const MAX_VERIFICATIONS: u32 = 1000;
 const STRIKES: u8 = 3;
 /// The duration of a member's first ban. It doubles with each further ban, up to a factor of 64.
 ///
-/// Invalid signatures count towards the same ban only if they arrive less than this far apart.
+/// A member's count of invalid signatures restarts if this much time passes between two of them.
 const BAN_DURATION: Duration = Duration::from_secs(60);
 /// Maximum number of offenders tracked. At the limit, the oldest is evicted.
 const MAX_OFFENDERS: usize = 64;

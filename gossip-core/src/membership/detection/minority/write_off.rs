@@ -2,8 +2,8 @@
 //!
 //! This node *writes off* a member that has been down for `WRITE_OFF_TIME`, provided that this node has been able to
 //! reach a majority for at least `WRITE_OFF_TIME` too. The member counts again if it recovers. Without write-offs, the
-//! members terminated by an autoscaler would eventually outnumber the live ones. A minority writes off only the members
-//! that joined during the partition, because those were never part of the other side.
+//! members terminated by an autoscaler would eventually outnumber the live ones. A node without a majority writes off
+//! only the members that it first saw during the partition, because those were never part of the other side.
 
 use alloc::vec::Vec;
 use core::time::Duration;

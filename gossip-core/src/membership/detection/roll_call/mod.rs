@@ -73,8 +73,8 @@ impl<P: Peer> Membership<P> {
         self.roll_call.next_step_at = Some(cx.now + step);
 
         let mut probes_left = PROBES_PER_STEP * timing::periods_per_iteration(cx, step, STEPS_PER_INTERVAL);
-        // Reserve half of the limit on concurrent probes for scheduled probes and for verifying failure and leave
-        // reports.
+        // Stop at half of `MAX_CHECKS`, to leave capacity for scheduled probes and for verifying reports that a member
+        // has failed or left.
         while probes_left > 0 && self.checks.iter().len() < MAX_CHECKS / 2 {
             let call = &mut self.roll_call;
             if call.rows_left == 0 || call.answers >= ENOUGH_ANSWERS {

@@ -58,9 +58,9 @@ pub(super) fn suspicion_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> 
     cx.table.loss.stretch(for_peer.max(cx.uplink.min_suspicion_timeout(cx.now))) + excess_ack_timeout(cx, index)
 }
 
-/// Returns how much longer to wait, for each member that could have confirmed a suspicion, before this node declares
-/// the suspect down on its own. The wait is capped because a long `suspicion.patience` is meant to tolerate pauses of
-/// the suspect, and should not be multiplied by the number of such members.
+/// Returns the extra wait before this node declares a suspect down on its own. It is added once for each member that
+/// could have confirmed the suspicion. The wait is capped because a long `suspicion.patience` is meant to tolerate
+/// pauses in the suspect's process, and should not be multiplied by the number of such members.
 pub(super) fn confirmer_timeout<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let config = &cx.config.membership;
     (config.suspicion.patience * 2).min(config.probe_interval * 5)

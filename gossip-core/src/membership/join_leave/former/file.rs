@@ -1,4 +1,6 @@
-//! The on-disk encoding of the [members that a node knew before its restart](super).
+//! The on-disk encoding of the [members that a node knew before its restart](super): a count, followed by one entry per
+//! member. The numbers below are field sizes in bytes. "Missing since" is a Unix time in minutes, or 0 if the member
+//! was live.
 //!
 //! ```text
 //! count 4, (id 16, generation 8, missing since 4, address length 1, address, metadata length 2, metadata)...
@@ -25,8 +27,8 @@ const MAX_SAVED: usize = 256;
 const WRITTEN_OFF: u32 = 1 << 31;
 
 impl<P: Peer> Membership<P> {
-    /// Writes all members except this node and those that have left. In a large cluster only the lowest ids are saved,
-    /// which is an unbiased sample. Members that have been written off as long dead come last.
+    /// Writes all members except this node and those that have left. In a large cluster only the members with the
+    /// lowest ids are saved, which gives an unbiased sample. Members that have been written off as long dead come last.
     pub(crate) fn put_known_members(&self, cx: &Cx<'_, P>, out: &mut Vec<u8>) {
         let rows = cx.table.rows().filter(|row| row.status != Status::Left).map(|row| row.member.id);
         let missing = self.former.iter().filter(|former| former.status == Some(Status::Down));
