@@ -159,8 +159,8 @@ impl<P: Peer> Node<P> {
     ) {
         let (handler, required) = lookup(section.tag);
         if trust < required {
-            // Count the section as ignored only if its sender has not joined, and not if it comes from a member at an
-            // unexpected address.
+            // Count the section as ignored only if its sender has not been admitted. A member at an unexpected address
+            // is still `Admitted`, so its sections are not counted.
             self.shared.stats.ignored_sections += u64::from(trust < Trust::Admitted);
             return;
         }

@@ -40,7 +40,8 @@ pub(super) struct HandOver<P: Peer> {
     /// Runs the hand-over's timer. This is a function pointer, so that the linker can omit the hand-over code from a
     /// program that never leaves the cluster.
     pub(super) handle_timeout: fn(&mut Node<P>, Instant),
-    /// Checks an incoming section for a confirmation. Like `handle_timeout`, it is a pointer so that it can be omitted.
+    /// Checks an incoming section for a confirmation. This is a function pointer for the same reason as
+    /// `handle_timeout`.
     pub(super) handle_response: HandleResponse<P>,
     targets: HandoffTargets,
     #[cfg(feature = "kv")]

@@ -3,11 +3,13 @@
 //! A journal record has this format, with sizes in bytes:
 //!
 //! ```text
-//! "gossip-changes" 0 1 | position 16 | 0, or 1 and the members
+//! "gossip-changes" | version 2 | journal position 16 | flag 1 | members, if the flag is 1
 //!   | writers: count, (id 16, generation 8, runs: count, (first 8, last 8)...)... | keys | checksum 8
 //! ```
 //!
-//! Members, keys and the checksum are encoded as in a snapshot. The version is 2 if any member has hints.
+//! A *writer* is a member generation that has written keys, and its *runs* are the ranges of its versions that this
+//! node has seen. Members, keys and the checksum are encoded as in a snapshot. The format version is 1, or 2 if the
+//! record lists a member that has transport hints.
 //!
 //! A *member record*, which [`Node::member_record`] returns, has position 0, no members and no writers. These fields
 //! are followed by the string "members", the member list, and optionally the broadcast heads, which record the messages

@@ -7,8 +7,8 @@
 //! ack. A *fingerprint* is a hash of a protocol's state.
 //!
 //! Two mechanisms limit the sending rate. *Pacing* is a token bucket, and the *uplink* estimator tracks the queue on
-//! this node's own network link. Urgent packets, such as probes, may use the reserved half of the bucket and ignore the
-//! uplink's queue.
+//! this node's own network link. Half of the bucket is reserved for urgent packets, such as probes, which are also sent
+//! regardless of the uplink's queue.
 //!
 //! See [`crate::node`] and [`crate::membership`] for other terms, and [`crate::protocol::Cx`] for `cx`.
 

@@ -9,8 +9,9 @@ use crate::time::Instant;
 
 /// Minimum RTT that can indicate lag. Shorter RTTs do not inflate timeouts enough to matter.
 pub(crate) const LATE: Duration = Duration::from_secs(1);
-/// Number of consecutive slow responses that indicates lag. This covers a full rotation of the observers (the members
-/// that decide whether a member has failed), so that individual slow members are not mistaken for local lag.
+/// Number of consecutive slow responses that indicates lag. This node pings its observers (the members that decide
+/// whether it has failed) in turn. The count covers all of them, so that individual slow members are not mistaken for
+/// local lag.
 const LATE_ANSWERS: u8 = 6;
 /// Number of consecutive fast responses that ends the lag.
 const EARLY_ANSWERS: u8 = 3;

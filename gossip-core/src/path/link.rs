@@ -11,7 +11,7 @@ use super::round_trip::TIMER_GRANULARITY;
 
 /// Assumed rate of an unmeasured link, in bytes per second (200 kbit/s).
 const ASSUMED_RATE: u32 = 25_000;
-/// Lower bound on the estimated rate, even after an outage (64 kbit/s).
+/// Lower bound on the estimated rate, in bytes per second (64 kbit/s). It applies even after an outage.
 const LOWEST_RATE: u32 = 8000;
 /// Minimum transfer size for a rate sample. Smaller transfers are dominated by the RTT, and say little about
 /// throughput.

@@ -83,8 +83,8 @@ impl RoundTrip {
 
     /// Adds a measured RTT. The caller must know which transmission was acked (Karn's algorithm).
     ///
-    /// A sample is capped at the current timeout, so that one outlier cannot delay failure detection for minutes. The
-    /// estimate still follows a path that has really become slower within a few samples.
+    /// A sample is capped at the current timeout, so that one outlier cannot delay failure detection for minutes. If
+    /// the path has really become slower, the estimate still catches up within a few samples.
     pub(crate) fn sample(&mut self, rtt: Duration) {
         if !self.is_measured() {
             *self = Self::new(rtt);
@@ -107,8 +107,8 @@ impl RoundTrip {
         self.variation = PackedDuration::new(self.variation.units().max(min_variation));
     }
 
-    /// Returns a timeout whose margin is one times the variation instead of four times. It suits lossy paths, where a
-    /// missing ack is more likely lost than late.
+    /// Like `timeout`, but adds the variation once instead of four times. This suits lossy paths, where a missing ack
+    /// is more likely lost than late.
     #[cfg(feature = "broadcast")]
     pub(crate) fn short_timeout(&self) -> Duration {
         self.smoothed.duration() + self.variation.duration().max(TIMER_GRANULARITY)

@@ -2,9 +2,14 @@
 //! member's profile. It is therefore signed, gossiped and repaired as part of that profile, even by members without
 //! relay support.
 //!
+//! The hints then have this format, with sizes in bytes:
+//!
 //! ```text
-//! hints of the transport | count 1 | short names, 4 each | observed address, or nothing | length 1 | "\0via"
+//! transport hints | relay count 1 | relay short names, 4 each | observed address (optional) | length 1 | "\0via"
 //! ```
+//!
+//! A *short name* is a hash of a member's identity, and the *observed address* is the member's address as its relays
+//! see it. `length` is the size of the three fields before it.
 
 use alloc::vec::Vec;
 

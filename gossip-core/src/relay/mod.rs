@@ -55,8 +55,8 @@ use crate::time::{Instant, earliest};
 use crate::wire::Sender;
 use crate::wire::relay::{Carried, Path};
 
-/// The default limit, in bytes per second, on the traffic that a node relays for other members. It applies to members
-/// and to the nodes that the UDP adapters create.
+/// The default limit, in bytes per second, on the traffic that a node relays for other members. The member layer and
+/// the UDP adapters set this limit on the nodes that they create.
 pub const DEFAULT_RELAY_LIMIT: u64 = 16 << 20;
 /// The interval of periodic route maintenance.
 const SWEEP: Duration = Duration::from_secs(1);

@@ -5,8 +5,8 @@
 //!
 //! ```text
 //! A                                    B
-//! | PATH token a --------------------> |   by each path that may work
-//! | <------------ PATH echo a, token b |   with a token only if B does not use this path yet
+//! | PATH token a --------------------> |   sent over every candidate path
+//! | <------------ PATH echo a, token b |   token b is included only if B does not use this path yet
 //! | PATH echo b ---------------------> |
 //! ```
 
@@ -175,8 +175,8 @@ impl<P: Peer> Relay<P> {
         let token = self.token(cx, row, from, Some(lane));
         self.routes_mut(cx, row).tested = Some(cx.now);
         if path.echo != 0 {
-            // A path that uses only connections is a search's last resort, so ignore a reply on it once the search has
-            // ended.
+            // A stream-only path is the last resort of a path search, so ignore an echo on such a path once the search
+            // has ended.
             let is_late =
                 is_only && path.token != 0 && !path.has(flag::KEEP) && self.routes_mut(cx, row).search.next.is_none();
             if path.echo != token || is_late && !self.nat.is_stream_only() {

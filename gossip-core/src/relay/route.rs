@@ -257,8 +257,8 @@ impl<P: Peer> Relay<P> {
             return;
         }
         // Reply through the relay that delivered the packet, unless that relay is used because of NAT. All packets for
-        // a member behind NAT pass through its relays, so their use does not show that the direct return path is
-        // broken.
+        // a member behind NAT pass through its relays, so a relayed packet then does not imply that the direct return
+        // path is broken.
         let detour = relay.filter(|relay| !ingress.is_probe && *relay != row && !self.nat.has(*relay));
         let detour = detour.filter(|_| advertised_relay.is_none() && !self.is_behind_nat(cx.table, row));
         let detour = detour.filter(|_| self.ignore_routes_until <= cx.now);

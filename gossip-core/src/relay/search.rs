@@ -16,9 +16,11 @@ use crate::protocol::Cx;
 use crate::time::{Instant, Throttle, earliest};
 use crate::wire::relay::flag;
 
-/// The delay after each round of a search, in probe timeouts.
+/// The delay after each round of a search, as a multiple of the member's response timeout. `run_searches` applies lower
+/// bounds to that timeout.
 const ROUNDS: [u32; 6] = [1, 1, 2, 4, 4, 8];
-/// The delay between searches, indexed by the number of failed ones, in units of `probe_timeout`.
+/// The backoff between searches, in units of `probe_timeout`. It advances one step for each consecutive failed search,
+/// or for every second one if relays have been needed before.
 const PAUSES: [u32; 4] = [1, 8, 32, 64];
 /// Number of members that one round of a path search probes as new relays. Only two rounds of each search do so.
 pub(super) const UNTESTED_PER_ROUND: usize = 32;

@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// The usual length of a datagram.
+/// The usual length of a datagram, in bytes.
 pub(crate) const PACKET: usize = 1200;
 const MIN_LIMIT: usize = 3 * PACKET;
 /// Delays below this are never treated as queueing.

@@ -7,14 +7,15 @@
 //! the minimum of several samples filters out jitter. Loss reduces a rate only if it is accompanied by queueing delay
 //! or is very high.
 //!
-//! Each estimator detects a queue that the others miss or detect too late:
+//! Each estimator detects a queue that the others miss or detect too late. In the table, a *part* is a chunk of a large
+//! payload or key, and a *partner* is a member that supplies parts.
 //!
 //! | Module | Measures | Limits | Without it |
 //! |---|---|---|---|
 //! | `uplink::backlog` | the delay of a ping sent after a known number of bytes | all datagrams except probes, to a queue of 0.3 s | a burst delays probes, and live members are declared down |
 //! | `uplink` | a persistent delay in responses from all peers | the rate of both lanes, through `pacing` | uplinks below 200 kbit/s lose messages |
 //! | `broadcast::push::send_window` | the delay of message acks | unacknowledged messages, to a queue of 25 ms | a fast sender retransmits messages that are only queued |
-//! | `copy_time` | the extra ack delay for each additional copy of a message | the number of children in the tree | a slow member relays more than its uplink can carry |
+//! | `copy_time` | the extra ack delay for each additional copy of a message | the number of children in the broadcast tree | a slow member relays more than its uplink can carry |
 //! | `fetch_window` | the one-way delay of parts, at the receiver | parts requested from one partner, to a queue of 10 ms or a tenth of the round trip | urgent messages wait behind large payloads |
 //! | `limit` | loss with queueing delay, anywhere on the path | direct datagrams and pushes to one member; parts from all partners; parts of large keys | a slow link at the receiver overflows, and competing TCP flows starve |
 //!

@@ -62,8 +62,8 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Runs one round of probing members as relays. Rounds are frequent while there is no relay, and then continue with
-    /// exponential backoff to find closer ones.
+    /// Runs one round of probing members as relays. Rounds are frequent while this node has no relay. Once it has one,
+    /// they continue with exponential backoff, to find closer relays.
     pub(super) fn run_discovery(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, round: u32) {
         let nat = &mut self.nat;
         if !nat.is_behind_nat && round >= MAX_FIRST_ROUNDS {

@@ -404,7 +404,7 @@ impl<P: Peer> Relay<P> {
         let (own, old) = Advert::split(cx.table.hints(ME).1);
         let best = nat.best().filter(|row| cx.table.live_row(*row).is_some());
         let names: Vec<u32> = best.map(|row| cx.table.row(row).short()).collect();
-        // If each relay observes a different address (symmetric NAT), none of them works for a third member.
+        // If each relay observes a different address (symmetric NAT), no other member can use any of those addresses.
         let agree = |addr: &&P| !nat.is_stream_only && nat.relays.iter().all(|relay| relay.observed_addr == **addr);
         let observed = nat.observed().filter(agree);
         let is_same = |old: Advert<'_>| {

@@ -21,8 +21,8 @@ const QUEUE_LIMIT: Duration = Duration::from_millis(300);
 const INITIAL_QUEUE_LIMIT: Duration = Duration::from_millis(1300);
 /// The two queue limits shrink with the suspicion timeout. A timeout below this value does not shrink them further.
 const MIN_SUSPICION_TIMEOUT: Duration = Duration::from_secs(1);
-/// The queue limit is extended by this multiple of the jitter. Jitter hides any shorter queue, so without the extension
-/// a fast uplink would be considered slow indefinitely.
+/// The queue limit is extended by this multiple of the jitter. Jitter masks the delay of a short queue, so without the
+/// extension a fast uplink would be considered slow indefinitely.
 const JITTER_MULTIPLIER: u32 = 8;
 /// Minimum backlog for a probe. Smaller backlogs do not reveal the uplink's speed.
 const MIN_SAMPLE_BYTES: u64 = 1000;
