@@ -15,7 +15,7 @@ use crate::wire::ClusterKey;
 /// Maximum number of counter ranges per writer. At the limit, a new range is only accepted if it touches an existing
 /// one or starts at counter 1.
 const MAX_RUNS: usize = 1024;
-/// Approximate encoded size of a writer in a context page.
+/// Approximate encoded size of a writer in a *context page*, a message that carries part of the causal context.
 const WRITER_BYTES: usize = 24;
 /// Approximate encoded size of a counter range in a context page.
 const RUN_BYTES: usize = 2;
@@ -48,7 +48,8 @@ pub(crate) struct Context {
     fingerprint: u64,
     /// The total number of counter ranges across all writers.
     runs: usize,
-    /// The memory budget's limit on `runs`. It does not apply when the caller passes `usize::MAX` as `max_writers`.
+    /// The memory budget's limit on `runs`. `add` and `has_capacity` ignore it if their `max_writers` argument is
+    /// `usize::MAX`.
     pub(in crate::kv) max_runs: Option<usize>,
     /// The number of writes seen from active writers, modulo 2^64.
     writes: u64,
@@ -130,8 +131,8 @@ impl Context {
         !matches!(self.runs(writer), [] | [(1, _)])
     }
 
-    /// Returns the highest generation, including its random bits, among the writes of member `id` that this node has
-    /// seen. Returns 0 if it has seen none.
+    /// Returns the highest generation among the active writers of member `id`, or 0 if there are none. The result
+    /// includes the random bits that a writer identity appends to the member's generation.
     pub(crate) fn last_generation(&self, id: NodeId) -> u64 {
         let mut lives = self.dots.after(Some(&Identity::new(id, 0))).take_while(|(writer, _)| writer.id == id);
         lives.by_ref().last().map_or(0, |(writer, _)| writer.generation)

@@ -141,8 +141,8 @@ impl<P: Peer> KvState<P> {
         self.expire(cx);
         let mut before = self.store.open(key).unwrap_or_default();
 
-        // If an expired key has been written again, its expired content must not be merged back in. A write that renews
-        // the key's TTL loses nothing, because it carries its own copy of the content.
+        // If an expired key has been written again, its expired content must not be merged back in. No data is lost if
+        // the new write renews the key's TTL, because such a write carries its own copy of the content.
         let mut expired = Item::default();
         if is_superseded_by(&before, incoming, cx.now) {
             self.drop_and_doubt(cx, key);
@@ -151,8 +151,8 @@ impl<P: Peer> KvState<P> {
             self.mark_discarded(cx, incoming);
             return JoinOutcome::Unchanged;
         }
-        // If this node has deleted one of its signed keys, its writes from before a restart must not resurrect that
-        // key.
+        // If this node has deleted a signed key that it owns, writes that the node made before a restart must not
+        // resurrect the key.
         self.own.keep_deleted(cx.me.id, key, &mut before, incoming);
 
         for stamp in incoming.stamps() {

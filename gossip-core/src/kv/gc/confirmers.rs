@@ -12,8 +12,8 @@
 //!   members must therefore confirm, unless space is low and the store neither has a ledger nor is close to needing
 //!   one.
 //!
-//! Writers that are in a ledger or no longer in the member list cannot be queried, so the purge waits for the
-//! retirement [`HORIZON`] instead.
+//! Writers that are in a ledger or no longer in the member list cannot be queried, so the purge instead waits until the
+//! deletion is as old as [`HORIZON`], the retention period for retired writers.
 
 use alloc::vec::Vec;
 use core::time::Duration;

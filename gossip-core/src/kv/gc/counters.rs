@@ -54,7 +54,8 @@ const HEAD_BYTES: usize = 32;
 
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Purger {
-    /// The keys that hold a deleted counter, or a map in which deleted counters take up significant space.
+    /// The purge candidates: deleted keys that held a counter, and live keys, such as maps, in which deleted counters
+    /// take up significant space.
     keys: BTreeSet<Key>,
     /// The last key that the current scan has examined.
     scan_cursor: Option<Key>,

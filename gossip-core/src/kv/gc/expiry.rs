@@ -1,7 +1,7 @@
 //! Expires keys whose TTL has elapsed, including during time that the node was suspended or stopped.
 //!
-//! Renewing the TTL of a typed key, such as a counter or set, preserves the key's earlier writes. If the key expires on
-//! one member, those writes may therefore still be valid elsewhere, so that member only hides the key from readers. In
+//! Renewing the TTL of a typed key, such as a counter or set, preserves the key's earlier writes. When such a key
+//! expires on this node, those writes may still be valid elsewhere, so the node only hides the key from readers. In
 //! contrast, each write of a plain value supersedes the previous one, so an expired plain value is removed.
 
 use alloc::borrow::Cow;

@@ -1,7 +1,7 @@
 //! Resolves doubts about *skipped* writes, which an anti-entropy response omitted as superseded (see `doubts`).
 //!
-//! A doubt is resolved when another member knows that the write was superseded and this node has seen every write that
-//! the other member has seen. This node must then have seen the superseding write too.
+//! A doubt is resolved when two conditions hold: another member knows that the write was superseded, and this node has
+//! seen every write that the other member has seen. This node must then have seen the superseding write too.
 //!
 //! Usually a single probe proves both conditions: the fingerprints match and the probe's sender has no doubts.
 //! Otherwise this node runs a *round* with one member. It requests the status of the skipped writes and then the
@@ -36,8 +36,8 @@ const MAX_DOUBLINGS: u32 = 7;
 /// Querying a member whose fingerprint differs transfers the whole causal context. To limit bandwidth, such a round of
 /// queries is delayed by this much per byte of the context.
 const DELAY_PER_BYTE: Duration = Duration::from_millis(8);
-/// A round of queries to a member is abandoned after this many timeouts, whether it was waiting for a response or for
-/// the member's writes.
+/// A round of queries to a member is abandoned after this many timeouts. Timeouts count both while this node waits for
+/// a response and while it waits for the member's writes.
 const MAX_ATTEMPTS: u8 = 6;
 /// The maximum time for which one round keeps querying a member about the status of writes.
 const MAX_REQUEST_TIME: Duration = Duration::from_secs(60);

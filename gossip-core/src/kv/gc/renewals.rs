@@ -89,8 +89,8 @@ impl<P: Peer> KvMut<'_, P> {
         // it renews the TTL.
         let all_know_ttl = expired.heads().iter().all(|head| state.stability.is_stable(head));
         // Copies on live members may expire slightly later than this node's copy, so a write soon after the expiry must
-        // still delete them, even while a member is down. This matters because a member can be down for a day, during
-        // which a busy key may be rewritten right after each expiry.
+        // still delete them, even while a member is down. Otherwise a busy counter that is rewritten right after each
+        // expiry might never restart from zero while that member is down, which can last a day.
         let has_expired_everywhere = expired.expires.is_some_and(|at| cx.now.since(at) > max_silence(cx));
         let may_be_renewed_unseen = all_know_ttl && has_expired_everywhere && !cx.table.down().is_empty();
 
@@ -104,9 +104,9 @@ impl<P: Peer> KvMut<'_, P> {
     /// Returns the random bits of the writer identity (`Salts`) to use for a write that replaces an expired key.
     ///
     /// A write supersedes the same writer's earlier writes to the key. If other members hold those writes and may have
-    /// renewed their TTL, this node switches to a new writer identity so that they survive. The switch requires that
-    /// every member has seen the earlier writes. An unreachable member cannot see the writes of the new identity, so
-    /// the switch happens at most once per outage.
+    /// renewed the key's TTL, this node preserves the writes by switching to a new writer identity. The switch requires
+    /// that every member has seen the earlier writes. An unreachable member cannot see the writes of the new identity,
+    /// so the switch happens at most once per outage.
     pub(in crate::kv) fn salts_after_drop(&self, expired: &Item) -> Salts {
         let Self { state, cx, .. } = self;
         let writer = state.writer_identity(*cx.me);

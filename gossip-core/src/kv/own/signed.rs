@@ -24,8 +24,8 @@ use crate::wire::ClusterKey;
 const MAX_CHECKS: u32 = 4000;
 /// Maximum number of keys rewritten per minute, for example because other members deleted them.
 const MAX_REPAIRS: u32 = 1000;
-/// The delay before each scan for other members' unsigned keys. The delay gives an owner that has not signed its keys
-/// yet time to return and sign them.
+/// The delay before each scan for other members' unsigned keys. It allows time for the owners of such keys to return
+/// and sign them.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state for signing and verifying member-owned keys. While the cluster accepts members without a key pair, `key`

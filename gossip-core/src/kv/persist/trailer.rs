@@ -4,13 +4,14 @@
 //! The trailer is stored as the value of a final pseudo-key, `@annex`. That item has no heads, so versions up to
 //! 0.1.4 skip it.
 //!
-//! ```text
-//! Unix time in ms, or 0 | rejected | for the skipped and the dropped writes: capacity, removed, older, recent
-//! ```
+//! The value starts with the Unix time in milliseconds (0 if absent) and the rejected writes. Three fields follow for
+//! each list of writes in doubt, first for `skipped` and then for `dropped`:
 //!
-//! The time and each `capacity` are varints, and the other fields are encoded as causal contexts. The last four fields
-//! appear twice, once for each list of writes in doubt: `skipped`, then `dropped`. `older` and `recent` are the list's
-//! two halves. `removed` is only used in journal records.
+//! 1. `capacity`: the list's capacity, in counter ranges.
+//! 2. `removed`: the writes to remove from the list before `halves` is added to it. Only journal records use this.
+//! 3. `halves`: the writes in the list's older half, followed by those in its recent half.
+//!
+//! The time and each `capacity` are varints. Each set of writes is encoded as a causal context.
 
 use alloc::vec::Vec;
 

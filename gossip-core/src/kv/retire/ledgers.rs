@@ -22,12 +22,12 @@ use crate::kv::{KvMut, KvState, Scope, WriteOptions};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
-/// The interval at which a full ledger (the compacted counter totals of retired writers) is rewritten. The rewrite is
-/// needed because a ledger records its own age, which only advances when it is rewritten.
+/// How often a ledger (the compacted counter totals of retired writers) is rewritten once it has reached its size
+/// limit. The rewrite is needed because a ledger records its own age, which only advances when it is rewritten.
 const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-/// The maximum random delay before a full ledger is rewritten is this duration times the number of live members. The
-/// delay makes concurrent rewrites rare. This duration is also how long a member waits before merging concurrently
-/// written ledgers.
+/// To make concurrent rewrites rare, a member adds a random delay before it rewrites a ledger that has reached its size
+/// limit. The delay is at most this duration times the number of live members. This duration is also how long a member
+/// waits before merging concurrently written ledgers.
 const TURN_PER_MEMBER: Duration = Duration::from_secs(10);
 /// Maximum number of writers whose keys are examined in one scan.
 const MAX_SCANNED: usize = 64;

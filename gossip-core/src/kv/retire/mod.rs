@@ -112,8 +112,9 @@ pub(super) struct RetirementState {
     /// The last writer whose keys were scanned for small counters.
     #[cfg(feature = "values")]
     scan_cursor: Option<crate::Identity>,
-    /// The members that have joined since this node first saw a ledger (compacted counter totals). The value is true if
-    /// the member runs version 0.1.3 or older, which cannot decode ledgers, and `None` until it reports its version.
+    /// The members that have joined since this node first saw a ledger (compacted counter totals). Each value is `None`
+    /// until the member reports its version. It is `Some(true)` for version 0.1.3 or older, which cannot decode
+    /// ledgers.
     #[cfg(feature = "values")]
     joiners: BTreeMap<crate::Identity, Option<bool>>,
 }

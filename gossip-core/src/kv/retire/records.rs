@@ -1,12 +1,14 @@
 //! Retirement records, which hold the part of the causal context that members no longer exchange during anti-entropy.
 //!
-//! A record lists the counter ranges of departed writers whose writes no key references any more. Like a delta without
-//! entries, it therefore tells a member that these writes are obsolete. Each record is the value of an internal key, so
-//! it is replicated, persisted and expired like any other key. Its format is:
+//! A record lists the counter ranges of departed writers whose writes no key references any more. A member that
+//! receives the record marks these writes as seen without storing them, and so treats them as obsolete. Each record is
+//! the value of an internal key, so it is replicated, persisted and expired like any other key. Its fields are:
 //!
-//! ```text
-//! number | number of the last expired record | count | sorted writer hashes, 8 bytes each | (first, last)...
-//! ```
+//! 1. The record's sequence number.
+//! 2. The highest sequence number of any record that was known to have expired when this one was created.
+//! 3. The number of counter ranges.
+//! 4. For each range, an 8-byte hash of the departed writer. The hashes are in ascending order.
+//! 5. For each range, in the same order, its first and last counter.
 
 use alloc::vec::Vec;
 
