@@ -175,8 +175,8 @@ impl<P: Peer> Access<P> {
         }
 
         let (grant, list_key) = self.held.as_ref().filter(|_| self.rejection.is_none())?;
-        // Pieces of the access list bypass congestion control, because it depends on measuring this node's uplink,
-        // which requires a peer that already has the new key. The requester controls the rate instead.
+        // Pieces of the access list bypass congestion control, and the requester controls the rate instead. Congestion
+        // control has to measure this node's uplink, and that measurement requires a peer that already has the new key.
         if let Message::Fetch(index) = Message::decode(open_packet(list_key, packet)?)? {
             let piece = Message::Piece(index, grant.list.bytes.chunks(PIECE_LEN).nth(index as usize)?);
             self.exchange.send(context.from, context.lane, seal_packet(list_key, &piece.encode(), self.rng.next_u64()));

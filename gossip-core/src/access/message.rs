@@ -2,8 +2,9 @@
 //! request, which prevents traffic amplification.
 //!
 //! ```text
-//! ASK    ->  SAME, REFUSE or GIVE     encrypted with a key that any invite yields
-//! FETCH  ->  PIECE                    encrypted with a key derived from the list's cluster key
+//! request  asks for                    response              encryption key is derived from
+//! ASK      the cluster key             SAME, REFUSE or GIVE  any invite to the cluster
+//! FETCH    a piece of the access list  PIECE                 the list's cluster key
 //! ```
 
 use alloc::vec::Vec;

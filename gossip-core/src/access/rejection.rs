@@ -10,9 +10,9 @@
 //!
 //! - A refusal that depends on the responder's clock, unless this node's clock confirms it.
 //! - A refusal based on a *rival* list, which was signed concurrently with this node's list and does not retire this
-//!   node's key. A header does not name the retired keys, so the node itself can dismiss a refusal only if the list's
-//!   number is not higher than that of its own list. Otherwise it relies on the responder, which answers `Same` instead
-//!   of refusing if its list has not retired the requester's key.
+//!   node's key. A header does not name the retired keys, so the node itself can dismiss a refusal only if its own
+//!   list's number is at least as high as the refusing list's. Otherwise the node relies on the responder, which
+//!   answers `Same` (no objection) instead of refusing if the responder's list has not retired the requester's key.
 
 use super::crypto::KeyHash;
 use super::exchange::PacketContext;
@@ -64,8 +64,8 @@ impl<P: Peer> Access<P> {
 
     /// Handles a `Same` response, which means that the responder does not object to this node's cluster key.
     ///
-    /// A rejected node may later obtain a list with a lower number than the one that rejected it. If the member that
-    /// rejected it answers `Same` for that list's key, neither list supersedes the other: they were signed
+    /// A rejected node may later obtain a list with a lower number than the refusing list. If the member that sent the
+    /// refusal answers `Same` for the obtained list's key, neither list supersedes the other: they were signed
     /// concurrently. The rejection is then cleared.
     pub(super) fn handle_same(&mut self, from: &P) {
         let key = self.key_hash();

@@ -60,7 +60,7 @@ pub struct AccessStatus {
 pub(super) enum Phase {
     /// The node sends only key requests, until all of them are answered or this deadline passes.
     Starting(Instant),
-    /// The node sends only key requests, because it has no key or knows of a newer one.
+    /// The node sends only key requests, because it has no cluster key or knows that a newer key exists.
     Waiting,
     Running,
 }

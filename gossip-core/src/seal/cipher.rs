@@ -90,7 +90,7 @@ pub(crate) struct Name {
     pub(crate) short: u32,
 }
 
-/// The nonce and associated data that bind a packet to its header, cluster, lane and receiver.
+/// The nonce and associated data that bind a packet to its header, cluster, lane (datagram or stream) and receiver.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Binding {
     nonce: [u8; 12],

@@ -39,8 +39,8 @@ impl KeyPair {
         Self { key, id, pass: None }
     }
 
-    /// Parses a key pair file: the word `gossip-identity-1`, the id, and 64 hexadecimal digits, optionally followed by
-    /// a line from [`Self::admit`]. Empty lines and text after `#` are ignored.
+    /// Parses a key pair file: the word `gossip-identity-1`, the id, and the secret key as 64 hexadecimal digits,
+    /// optionally followed by a certificate line from [`Self::admit`]. Empty lines and text after `#` are ignored.
     ///
     /// # Errors
     /// Returns an error that describes the problem. The error never contains the key.

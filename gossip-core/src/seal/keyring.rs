@@ -19,7 +19,7 @@ const UNSEALED: &str = "unsealed";
 /// The encryption keys of a cluster, in order of preference. All members have the same keyring.
 ///
 /// ```text
-/// gossip-key-1 9c4e 3fa01c…        the key's id, and 64 hexadecimal digits
+/// gossip-key-1 9c4e 3fa01c…        the key's id, then the key as 64 hexadecimal digits
 /// unsealed                         allows plaintext, while migrating a running cluster
 /// ```
 ///

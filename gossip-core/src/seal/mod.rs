@@ -6,6 +6,8 @@
 //! that may have restarted. Such a request is not addressed to any generation, so the receiver responds to it but
 //! changes no state. The scheme needs no random numbers, sessions or persistent state.
 //!
+//! The main submodules are:
+//!
 //! ```text
 //! keyring   the key file
 //! cipher    encryption of a packet's bytes
@@ -63,8 +65,8 @@ use crate::wire::ClusterKey;
 const OVERHEAD: usize = 5 + 5 + TAG + 3;
 /// How long packets addressed to this node's previous generation are still accepted.
 const OLD_GENERATION_GRACE: Duration = Duration::from_secs(60);
-/// Minimum interval between responses to undecryptable packets. The same interval limits how often this node decrypts a
-/// member's packet with a stale sequence number to check whether it is authentic.
+/// Minimum interval between responses to undecryptable packets. The same interval limits, per member, how often this
+/// node checks whether a packet with a stale sequence number is authentic.
 const RESPONSE_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between reports of an unknown key.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
@@ -203,8 +205,8 @@ impl LocalGenerations {
 struct Pairs {
     list: Vec<Pair>,
     /// The highest sequence number sent to any node, up to the cap in [`Self::begin_after`]. Numbers for new peers and
-    /// for nodes outside the member table start above it, because such a node might be a forgotten member that still
-    /// has its replay window.
+    /// for nodes outside the member table start above this value. Such a node might be a former member that this node
+    /// has forgotten, and its replay window would reject reused numbers.
     sent: u64,
 }
 

@@ -93,7 +93,8 @@ impl SealPlan {
             packet.bytes(&[tag::PAIR, 0])?;
         }
         if let Some(seen) = self.seen {
-            // The `SEEN` section is optional, so add it only if its ten bytes leave two for the packet's other section.
+            // The `SEEN` section is optional, so add it (10 bytes) only if 2 bytes remain for the packet's other
+            // section.
             if packet.room() >= 12 {
                 packet.bytes(&[tag::SEEN, 8])?;
                 packet.u64(seen)?;

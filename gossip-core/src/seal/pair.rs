@@ -138,7 +138,7 @@ impl Pair {
     }
 
     /// Creates the state for a new generation of a member. Outgoing sequence numbers continue after `sent`, because
-    /// this node may have sent to the same generation before and then forgotten it.
+    /// this node may already have sent packets to that generation and since discarded its state for it.
     pub(super) fn new(peer: u32, sent: u64) -> Self {
         Self { peer, sent, ..Self::default() }
     }

@@ -9,11 +9,13 @@ use crate::identity::NodeId;
 /// others.
 ///
 /// ```text
-/// allow 5f0c…      accepts only the members that are listed like this
-/// admit 2b7e…      or that have a certificate from this key pair (see KeyPair::admit)
+/// allow 5f0c…      accepts the member with this id
+/// admit 2b7e…      accepts members that have a certificate from this key pair (see KeyPair::admit)
 /// deny 91ab…       rejects this member, and the certificates that it has issued
 /// unsigned         also accepts members without a key pair, while migrating a running cluster
 /// ```
+///
+/// If the file has any `allow` or `admit` lines, a member with a key pair must match one of them.
 ///
 /// Extra whitespace, empty lines and text after `#` are ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

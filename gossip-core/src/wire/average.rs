@@ -73,7 +73,7 @@ fn count(reader: &mut Reader<'_>, max: usize) -> Result<usize, DecodeError> {
 ///
 /// - whether any member has a value that it has not yet written to the key-value store (1 byte);
 /// - the Unix time in milliseconds at which the oldest value was contributed (varint);
-/// - the number of highest values (1 byte), then each value (8 bytes) with its member's id;
+/// - the length of the list of highest values (1 byte), then each value (8 bytes) with its member's id;
 /// - the lowest value (8 bytes), which is omitted if there are no values;
 /// - the number of value hashes (1 byte), then the hashes in ascending order (4 bytes each).
 impl Item<'_> for Extremes {
@@ -109,8 +109,9 @@ impl Item<'_> for Extremes {
     }
 }
 
-/// Encoding: count, sum and sum of squares (8 bytes each), the number of merges and of buckets (1 byte each), and then
-/// each bucket's index (2 bytes, two's complement, ascending) and count (4 bytes).
+/// Encoding: count, sum and sum of squares (8 bytes each), the number of times that the histogram's buckets have been
+/// merged (1 byte), the number of buckets (1 byte), and then each bucket's index (2 bytes, two's complement, ascending)
+/// and count (4 bytes).
 impl Item<'_> for Sums {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let share = number(reader, MAX_SHARE)?;

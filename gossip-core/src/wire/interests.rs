@@ -1,7 +1,7 @@
 //! The section in which members advertise their topic subscriptions.
 //!
 //! ```text
-//! flags 1 | topic 4 ...
+//! flags (1 byte) | topic hashes (4 bytes each)
 //! ```
 
 use super::Writer;

@@ -300,8 +300,8 @@ impl Item<'_> for NodeId {
 
 /// A digest of the member table, with one hash for each of 2^`log_buckets` buckets.
 ///
-/// Encoding: `log_buckets` (1 byte, at most 8), then 3 bytes for each bucket. They are the low bytes of the sum of the
-/// hashes of the bucket's live members; see [`super::ClusterKey::member`].
+/// Encoding: `log_buckets` (1 byte, at most 8), then 3 bytes for each bucket. A bucket's hash is the low 3 bytes of the
+/// sum of its live members' hashes; see [`super::ClusterKey::member`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TableDigest<'a> {
     /// The binary logarithm of the number of buckets, 0 to 8.
@@ -331,8 +331,8 @@ impl<'a> TableDigest<'a> {
 /// Encoding: `answer` (1 byte), first and last position (4 bytes each), records.
 #[derive(Clone, Copy, Debug)]
 pub struct TablePage<'a, P> {
-    /// Whether the receiver should respond with any records that are missing from this page, or of which it has a newer
-    /// version.
+    /// Whether the receiver should respond with any of its records in this range that are missing from the page or
+    /// newer than the page's version.
     pub answer: bool,
     /// The start of the range of id hashes (positions) that this page covers.
     pub first: u32,

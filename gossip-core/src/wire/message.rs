@@ -1,10 +1,13 @@
 //! Wire encoding of a broadcast message.
 //!
+//! A message is a header followed by one of three bodies. Fields in brackets are present only if their flag is set.
+//!
 //! ```text
-//! origin | sequence | flags 1 | age 2?
-//!   | expires? | key? | previous, after? | hops | topic | payload      a message to deliver
-//!   | back                                                             a withdrawn message
-//!   | topic 4                                                          a message whose content is left out
+//! header:          origin | sequence number | flags (1 byte) | [age (2 bytes)]
+//!
+//! content body:    [TTL] | [key] | [dependencies] | hop count | topic | payload
+//! withdrawn body:  offset back to the sequence number that this message cancels, or 0
+//! omitted body:    topic hash (4 bytes)
 //! ```
 
 use super::Writer;

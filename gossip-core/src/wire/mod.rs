@@ -67,7 +67,7 @@ pub const VERSION: u8 = 1;
 /// Flag in the first byte: the header has the sender's full id and generation instead of its short name.
 pub const FLAG_FULL: u8 = 1;
 /// Flag in the first byte: the packet is sealed (encrypted and authenticated) and uses a different header. A node
-/// without keys drops it.
+/// without a keyring drops such packets.
 pub const FLAG_SEALED: u8 = 2;
 /// Flag in the first byte: the sender accepts frames (packets larger than a datagram) over a stream transport.
 pub const FLAG_FRAMES: u8 = 4;
@@ -160,8 +160,8 @@ pub mod tag {
     /// Like `MESSAGE_DIGEST`, but also requests the receiver's digest.
     pub const MESSAGE_COMPARE: u8 = 29;
     /// The messages that the sender received in the last four seconds: a possibly empty list of
-    /// [`ShortId`](super::broadcast::ShortId). The receiver responds with `MESSAGES`, which contains the messages that
-    /// it received in that period and that are missing from the list.
+    /// [`ShortId`](super::broadcast::ShortId). The receiver responds with `MESSAGES`, which contains any messages that
+    /// it received in the same period but that the list omits.
     pub const MESSAGE_RECENT: u8 = 30;
     /// Asks whether a member has certain messages, or responds to such a query: [`super::broadcast::Receipt`].
     pub const MESSAGE_RECEIPT: u8 = 31;
@@ -238,9 +238,9 @@ pub mod tag {
     pub const SEEN_AT: u8 = 68;
     /// Zero bytes that pad a ping to the maximum datagram size.
     pub const PADDING: u8 = 69;
-    /// Announces the sender's preferred encryption key, which is the first entry in its keyring. It is sent in packets
-    /// that use a different key. The body is the first byte of the preferred key's id, or 0 if the entry is `unsealed`
-    /// (plaintext).
+    /// Announces the sender's preferred encryption key, which is the first entry in its keyring. This section is added
+    /// to packets that use a different key. The body is the first byte of the preferred key's id, or 0 if the entry is
+    /// `unsealed` (plaintext).
     pub const KEY: u8 = 70;
     /// The highest packet number (8 bytes) that the sender has seen in the receiver's encrypted packets. The receiver
     /// advances its packet counter past that number. This section accompanies `WHO_ARE_YOU`.

@@ -29,7 +29,7 @@ pub enum LinkKind {
     Accept,
     /// The sender has no capacity for another link.
     Refuse,
-    /// The sender no longer needs the link. The receiver responds with `Drop` if it does not need it either.
+    /// The sender no longer needs the link. If the receiver does not need the link either, it responds with `Drop`.
     Release,
     /// The link is closed or does not exist.
     Drop,
@@ -64,8 +64,9 @@ impl Item<'_> for LinkSection {
 
 /// Advertises the sender's route to the root of the broadcast tree.
 ///
-/// Encoding: flags (1 byte: 1 `parent`, 2 `child`, 4 `hurry`, 8 no route), the root's short name (4 bytes), the root's
-/// round (2 bytes), distance (varint, below 2^32, 0 if there is no route).
+/// Encoding: flags (1 byte), the root's short name (4 bytes), the root's round (2 bytes), distance (varint, below 2^32,
+/// 0 if there is no route). The flag values are 1 for `parent`, 2 for `child`, 4 for `hurry`, and 8 if the sender has
+/// no route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Advert {
     /// Whether the receiver is the sender's parent.

@@ -269,7 +269,8 @@ fn read_section<'a, P: Peer>(tag: u8, body: &mut Reader<'a>) -> Result<Section<'
     Ok(section.unwrap_or_else(|| Section::Unknown(tag, body.rest())))
 }
 
-/// Returns the tag and encoded size of each section, including its header. Invalid and sealed packets yield nothing.
+/// Returns the tag and encoded size of each section, including its header. The packet is not validated, so iteration
+/// stops at the first section that cannot be read. A sealed packet yields nothing.
 pub fn section_sizes(packet: &[u8]) -> impl Iterator<Item = (u8, usize)> + '_ {
     let mut reader = Reader::plain(packet.get(5..).unwrap_or(&[]));
     let full = packet.first().is_some_and(|first| first & FLAG_FULL != 0);

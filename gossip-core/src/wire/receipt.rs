@@ -1,8 +1,8 @@
 //! Delivery receipts, which let a publisher ask a member whether it has received certain messages.
 //!
 //! ```text
-//! 0 | token 2 | short id 4 ...      question
-//! 1 | token 2 | bits 1 ...          answer
+//! query:     0 (1 byte) | token (2 bytes) | short ids of the messages (4 bytes each)
+//! response:  1 (1 byte) | token (2 bytes) | bitmap of the received messages (1 to 8 bytes)
 //! ```
 
 use super::Writer;

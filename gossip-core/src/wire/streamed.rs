@@ -1,5 +1,5 @@
-//! Sections that broadcast neighbours use to acknowledge large payloads (*bodies*) and transfer them over the stream
-//! lane.
+//! Sections that broadcast neighbours use to acknowledge large payloads (*bodies*) and transfer them over a stream
+//! transport.
 
 use super::broadcast::ShortId;
 use super::bulk::MAX_PARTS;

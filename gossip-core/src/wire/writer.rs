@@ -93,7 +93,8 @@ impl<'b> Writer<'b> {
         self.soft_limit = len;
     }
 
-    /// Sets the header flag that tells the receiver that this node accepts frames over the stream lane.
+    /// Sets the header flag that tells the receiver that this node accepts frames (packets larger than a datagram) over
+    /// a stream transport.
     pub fn take_frames(&mut self) {
         self.buf[0] |= FLAG_FRAMES;
     }
@@ -174,9 +175,9 @@ impl<'b> Writer<'b> {
         items
     }
 
-    /// Writes as many items from `next` as fit, and returns how many were written. Each call of `next` writes one item
-    /// and returns true, or returns false at the end. If it returns [`NoSpace`], its output is discarded and the list
-    /// ends.
+    /// Writes as many items from `next` as fit, and returns how many were written. Each call of `next` either writes
+    /// one item and returns true, or returns false if no items remain. If a call returns [`NoSpace`], its output is
+    /// discarded and the list ends.
     pub fn items(&mut self, mut next: impl FnMut(&mut Self) -> Result<bool, NoSpace>) -> usize {
         self.items_of(&mut next)
     }

@@ -76,7 +76,9 @@ impl<'a> Delta<'a> {
 ///
 /// | flag | meaning |
 /// |---|---|
-/// | 1, 2, 4, 8 | own key, TTL and kind of state, as in [`Entry`] |
+/// | 1 | the writer owns the key |
+/// | 2 | the key has a TTL |
+/// | 4, 8 | the kind of state, as in [`Entry`] |
 /// | 16 | the counter is not the previous one plus 1 |
 /// | 32 | the key length has changed |
 /// | 64 | the timestamp is not the previous one plus 1 |
@@ -85,8 +87,8 @@ impl<'a> Delta<'a> {
 /// These fields follow, if the flags call for them: the number of skipped writes minus one, TTL in milliseconds, key
 /// length, key, timestamp, value length, value. Integers are varints.
 ///
-/// A timestamp is encoded as twice its difference from the previous timestamp, in milliseconds modulo 2^48. If its
-/// logical counter is nonzero, 1 is added to that number and the counter follows.
+/// A timestamp is encoded as the milliseconds since the previous timestamp, modulo 2^48, shifted left by one bit. If
+/// the timestamp's logical counter is nonzero, the lowest bit is set and the logical counter follows.
 ///
 /// The previous timestamp and lengths are initially zero. Only entries that set a plain value update the previous
 /// timestamp and value length.
