@@ -34,8 +34,9 @@ pub enum BroadcastError {
     },
     /// Backpressure: too many messages are queued or retained for other members. Nothing was sent, so you can retry.
     Busy {
-        /// Suggested delay before retrying. This is roughly the current queueing delay, or ten seconds if the payload
-        /// store is full of this node's own large payloads, which can be evicted after ten seconds without a request.
+        /// Suggested delay before retrying. This is usually close to the current queueing delay. If the payload store
+        /// is full of this node's own large payloads, the delay is ten seconds, because such a payload can be evicted
+        /// once it has gone unrequested for that long.
         retry_after: Duration,
     },
     /// `broadcast.enabled` is off.

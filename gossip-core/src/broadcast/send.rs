@@ -76,7 +76,8 @@ impl<P: Peer> Broadcast<P> {
         Ok(id)
     }
 
-    /// Sends a payload that is too large for a datagram: broadcasts its manifest, and stores it for members to fetch.
+    /// Sends a payload that is too large for a datagram: broadcasts its manifest, and stores the payload for members to
+    /// fetch.
     fn send_in_parts(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -161,7 +162,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Records `id` as this node's latest ordered message. Returns the distance to the previous one in sequence
-    /// numbers, or 0 if this generation has none or it is no longer stored.
+    /// numbers, or 0 if the previous one is no longer stored or this generation has none.
     fn chain_ordered(&mut self, id: MessageId) -> u64 {
         let previous = self.last_ordered.replace(id).filter(|previous| previous.origin() == id.origin());
         let previous =

@@ -14,8 +14,8 @@ const MIN_PROPAGATION_TIME: Duration = Duration::from_millis(100);
 /// Upper bound of [`propagation_time`], regardless of the RTT.
 pub(crate) const MAX_PROPAGATION_TIME: Duration = Duration::from_secs(10);
 
-/// Minimum time for which a message counts as recent. Most clusters publish few enough messages in this time that all
-/// their ids can be listed.
+/// Minimum time for which a message counts as recent. In most clusters, few enough messages are published in this time
+/// that a node can list all of them by id.
 const MIN_RECENT: Duration = Duration::from_secs(4);
 
 /// Returns how long a message may take to reach all members. A member that does not have the message by then has missed

@@ -23,7 +23,7 @@ use crate::wire::{Item as _, List, Writer, tag};
 const SECTION_HEADER_LEN: usize = 3;
 /// Encoded size of a rumour's short id, counter and age, in bytes.
 const RUMOUR_LEN: usize = 6;
-/// Maximum number of rumours in a packet, which limits the space reserved for their counters.
+/// Maximum number of rumours in a packet. This limit bounds the space that is reserved for their counters.
 const MAX_BATCH: usize = 16;
 
 /// A rumour in state B or C of the paper. In state A a member has not heard the rumour, and in state D it has stopped
@@ -149,7 +149,7 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Returns the maximum age of a rumour, which is just over `2 * log2(n)` rounds.
+/// Returns the maximum age of a rumour, which is just over `2 * log2(members)` rounds.
 fn oldest(members: usize) -> u32 {
     (members as u64).saturating_pow(2).checked_ilog2().unwrap_or(0) + 1
 }

@@ -11,7 +11,7 @@ use crate::protocol::{Cx, Protocol as _};
 use crate::wire::List;
 use crate::wire::broadcast::ShortId;
 
-/// Returns how many times a member sends each message: the configured number, or `4 * ceil(log10(n + 1))` as in
+/// Returns how many times a member sends each message: the configured number, or `4 * ceil(log10(members + 1))` as in
 /// memberlist.
 pub(super) fn transmits(config: &BroadcastConfig, members: usize) -> u16 {
     match config.transmits {

@@ -37,8 +37,8 @@ const EXTRA_ATTEMPTS: u32 = 3;
 /// Number of `Drop` messages sent to an unresponsive neighbour. Several are needed because, if the neighbour is alive,
 /// the path must be lossy. A child that received none of them would keep waiting for pushes from this node.
 const DROP_COPIES: usize = 3;
-/// Length at which the queue of link control messages is cleared, provided that it has not been empty for longer than
-/// `membership.probe_timeout`.
+/// The queue of link control messages is cleared if it reaches this length and was last empty more than
+/// `membership.probe_timeout` ago.
 const LONG_QUEUE: usize = 16;
 
 /// A member whose RTT has been measured, and that may become a neighbour.

@@ -25,9 +25,9 @@ impl RateLimit {
         (self.next > now).then_some(self.next)
     }
 
-    /// Records a sent message. `first` is the minimum delay before the next message, which keeps the two from being
-    /// reordered in transit. If `counts` is false, the backoff does not grow, so pass false only for messages whose
-    /// total number is bounded.
+    /// Records a sent message. `first` is the minimum delay before the next message. That delay keeps the two messages
+    /// from being reordered in transit. If `counts` is false, the backoff does not grow, so pass false only for
+    /// messages whose total number is bounded.
     pub(crate) fn sent(&mut self, now: Instant, first: Duration, counts: bool) {
         if !counts {
             self.next = now + first;

@@ -36,7 +36,7 @@ use crate::wire::{Item as _, List, Writer, tag};
 pub(crate) const MAX_PULLED: usize = 64;
 /// Responses with up to this many messages always use datagrams. Larger ones may use the stream transport.
 const MAX_SMALL_RESPONSE_MESSAGES: usize = 16;
-/// If the queue of responses has not been empty for this long, the node assumes that it is overloaded by pull requests.
+/// If the queue of responses stays non-empty for this long, the node considers itself overloaded by pull requests.
 const STANDING_QUEUE: Duration = Duration::from_secs(1);
 
 impl<P: Peer> Broadcast<P> {

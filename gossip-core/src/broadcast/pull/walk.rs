@@ -2,10 +2,11 @@
 //! digests in origin order and pulls the messages that it is missing.
 //!
 //! ```text
-//! | MESSAGE_CURSOR, MESSAGE_COMPARE --------> |   this node's page; the member pulls from it
-//! | <--------------------------- MESSAGE_PAGE |   the member's page
-//! | MESSAGE_PULL, and the next cursor ------> |
-//! | <------------ MESSAGES, and the next page |
+//! node -> member   MESSAGE_CURSOR    where the page starts
+//!                  MESSAGE_COMPARE   the node's page, from which the member can pull
+//! node <- member   MESSAGE_PAGE      the member's page
+//! node -> member   MESSAGE_PULL      requests the missing messages; the next cursor follows
+//! node <- member   MESSAGES          the requested messages; the next page follows
 //! ```
 //!
 //! Each page is sent after the previous page's messages and on the same lane, so the walk is self-clocking and needs no
@@ -60,7 +61,8 @@ pub(in crate::broadcast) struct Walk<P> {
     asked_at: Instant,
     /// When the page request times out.
     lost_at: Instant,
-    /// The first publisher that did not fit into the last digest page that this node sent for its own comparison.
+    /// Each page request also carries a page of this node's own digest. This is the first origin that did not fit into
+    /// the latest such page.
     own_rest: Option<Identity>,
     /// Number of digest pages that revealed no missing messages during the last comparison. Each such page delays the
     /// next comparison.
@@ -135,7 +137,7 @@ impl<P: Peer> Broadcast<P> {
         let may_be_skew =
             mismatch_age < timing::skew(settled_after) && !self.log.is_steady(cx.now, &Retention::new(cx));
         if mismatch_age > settled_after * MISMATCH_LIFETIME_FACTOR {
-            // By now the mismatch may have a new cause, such as messages in flight. Give those time to arrive.
+            // By now the mismatch may have a new cause, such as messages in flight. Wait for those messages to arrive.
             self.walk.mismatch_since = Some(cx.now);
         } else if !may_be_skew && cx.now >= self.walk.next_at(cx) {
             if self.walk.position.is_none() {

@@ -79,7 +79,7 @@ pub(crate) struct AckTimer {
     pub(crate) index: HistoryIndex,
     pub(crate) slot: LinkSlot,
     /// Number of bytes that were queued on the uplink ahead of the message. The time to send them is added only when
-    /// the timer expires, because the estimate of the uplink's speed may improve until then.
+    /// the timer expires, because the estimate of the uplink's speed may improve in the meantime.
     pub(crate) bytes_ahead: u64,
 }
 
@@ -195,7 +195,7 @@ impl Flights {
         self.flights.front()
     }
 
-    /// Returns the gate that decides which queued messages may be sent to a neighbour, and records those that are sent.
+    /// Returns a gate for a link. The gate decides which queued messages may be sent, and records those that are sent.
     ///
     /// `queued` is the number of bytes in the uplink's queue. `due` is the new ack deadline for messages whose timer
     /// expired while they were waiting to be sent.

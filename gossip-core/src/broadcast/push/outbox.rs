@@ -189,8 +189,8 @@ impl<P: Peer> Broadcast<P> {
         let Some(link) = self.links.get_mut(slot).filter(|link| link.addr == to.addr) else { return };
         link.outbox.queued = false;
         if link.advert.is_none() {
-            // The link is new. Tell the neighbour which topics this node wants, because it may start pushing messages
-            // soon.
+            // The link is new. Tell the neighbour which topics this node wants, because the neighbour may start pushing
+            // messages soon.
             link.write_wanted(packet);
         }
 

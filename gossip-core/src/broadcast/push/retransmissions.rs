@@ -11,7 +11,8 @@ use crate::broadcast::overlay::slots::LinkSlot;
 use crate::time::Instant;
 
 /// Maximum size of the retransmission budget. Each ack adds one to the budget, and each retransmission costs one. In
-/// the long run, a message is therefore sent at most twice on average, however the network and the neighbours behave.
+/// the long run, a message is therefore sent at most twice on average, regardless of how the network and the neighbours
+/// behave.
 const MAX_RETRANSMISSION_BUDGET: u16 = 256;
 /// Maximum number of retransmissions tracked for detecting spurious ones.
 const MAX_REMEMBERED: usize = 64;
@@ -79,7 +80,8 @@ impl Retransmissions {
     ) -> Option<Duration> {
         let at = self.last.iter().position(|repeat| (repeat.index, repeat.slot) == (index, slot))?;
         let [before, last] = self.last[at].tries;
-        // Allow for jitter: the minimum RTT covers only recent samples, so many acks arrive sooner than it predicts.
+        // Allow for jitter. Acks often arrive sooner than the minimum RTT predicts, because that minimum covers only
+        // recent samples.
         let soonest = last + path.shortest.saturating_sub(jitter * 3);
         let rtt = if now < soonest { now.since(before) } else { now.since(last) };
         if now < soonest || rtt > path.timeout() {

@@ -2,7 +2,8 @@
 //! queueing delay on this node's uplink, so that adverts and probes are never stuck behind messages. Messages beyond
 //! the window wait inside the node, where they can still be dropped.
 //!
-//! Each neighbour has its own downlink, and therefore also its own limit, which shrinks if its queue overflows.
+//! Each neighbour has its own downlink, so the bytes in flight are also limited per neighbour. That limit shrinks if
+//! the downlink's queue overflows.
 
 use core::time::Duration;
 

@@ -238,8 +238,8 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Merges the request `one` into `wanted`, a request for the same origin. Returns false if the message is outside the
-/// range of the bitmap.
+/// Merges `one`, a request for a single message, into `wanted`. Returns false if the origins differ, or if the message
+/// is outside the range of the bitmap in `wanted`.
 fn add(wanted: &mut Wanted, one: &Wanted) -> bool {
     let above = one.first.checked_sub(wanted.first).and_then(|above| above.checked_sub(1)).filter(|above| *above < 64);
     let Some(above) = above.filter(|_| one.origin == wanted.origin) else { return false };

@@ -41,8 +41,8 @@ const MIN_ROUND_INTERVAL: u32 = 2;
 /// How long a node with neighbours waits to learn of a better root before claiming to be the root itself, as a multiple
 /// of the slowest link's timeout. The member with the lowest short name (identity hash) wins.
 const ROOT_CLAIM_DELAY: u32 = 4;
-/// How long the parent's round number may lag behind that of other neighbours before this node stops preferring it, as
-/// a multiple of the slowest link's timeout.
+/// How long this node keeps preferring a parent whose round number lags behind that of other neighbours, as a multiple
+/// of the slowest link's timeout.
 const STALE_PARENT_TIMEOUT: u32 = 16;
 /// Maximum amount by which the round number in an advert may exceed this node's. A node never misses this many rounds
 /// from an honest root.
@@ -115,8 +115,9 @@ fn is_ahead(a: u16, b: u16) -> bool {
 
 /// Returns the cost of a link. It is doubled between zones, because cross-zone traffic is often billed.
 fn link_cost<P: Peer>(table: &Table<P>, link: &Link<P>) -> u32 {
-    // Jitter delays a message at every hop, so weight it as in a retransmission timeout (RFC 6298 §2). Ignore jitter in
-    // small clusters, where there are few hops to save and every change of parent delays messages.
+    // Jitter delays a message at every hop, so add four times the jitter, as a retransmission timeout does (RFC 6298
+    // §2). Ignore jitter in small clusters, where there are few hops to save and every change of parent delays
+    // messages.
     let jitter = if table.live().len() >= MANY_MEMBERS { table.typical_jitter() } else { Duration::ZERO };
     let round_trip = link.path.shortest + jitter * 4;
     let cost = u32::try_from(round_trip.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP_COST);
@@ -318,8 +319,9 @@ impl<P: Peer> Broadcast<P> {
         link.advert_at = cx.now;
         let adopted = advert.parent && !link.child;
         if link.child && !advert.parent {
-            // The advert says that the neighbour is no longer a child, but it may be an old one that was reordered.
-            // Send an advert in response, so that the neighbour learns that this node no longer treats it as a child.
+            // The neighbour appears to have switched parents, but its advert may be stale and have arrived out of
+            // order. Send an advert in response, so that the neighbour learns that this node no longer treats it as a
+            // child.
             link.last_sent = None;
         }
         if link.advert.replace(advert) == Some(advert) && advert.parent {
@@ -452,7 +454,8 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             // Do not increase the backoff when advertising a better root (one with a lower short name). The number of
-            // such adverts is bounded, because each member can become the root only once until the root is lost.
+            // such adverts is bounded, because the root's short name can only decrease for as long as the root is not
+            // lost.
             let lower = link.last_sent.is_some_and(|last_sent| advert.root < last_sent.root);
             link.adverts.sent(cx.now, link.path.timeout(), !lower);
             self.tree.needs_round &= !advert.hurry;
@@ -496,7 +499,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Returns the links of a random connected graph, with their lengths.
+    /// Returns the links of a random connected graph, with their RTTs.
     fn graph(rng: &mut Rng, count: usize) -> Vec<(usize, usize, Duration)> {
         let length = |rng: &mut Rng| Duration::from_millis(1 + rng.below(60) as u64);
         let mut links: Vec<_> =
@@ -652,7 +655,7 @@ mod tests {
             harness.run(3 * SECOND, || true);
             let root = harness.lowest();
             harness.kill(root);
-            // All nodes change at once, so the spacing of adverts reaches its maximum.
+            // All routes change at the same time, so the interval between adverts backs off to its maximum.
             harness.run(6 * SECOND, || true);
             check_tree(&mut harness);
         }
