@@ -46,9 +46,9 @@ pub enum Event<P> {
         /// partition or in the minute before it began. Members that left are not counted.
         roster: usize,
     },
-    /// The partition reported by [`Event::Partition`] has healed: at most one member is still missing, or fewer than an
-    /// eighth of the known members are. The other missing members have returned, left or expired
-    /// (`membership.forget_after`).
+    /// The partition reported by [`Event::Partition`] has healed: the number of missing members has fallen to at most
+    /// one, or to less than an eighth of the known members. A member stops counting as missing when it returns, leaves
+    /// or expires (`membership.forget_after`).
     Healed {
         /// As in [`Event::Partition`].
         reachable: usize,
@@ -86,7 +86,7 @@ pub enum Event<P> {
     ForeignKey {
         /// The address of the sender.
         peer: P,
-        /// The first two digits of the key's id; see [`crate::KeyId::mark`].
+        /// The first two hexadecimal digits of the key's id; see [`crate::KeyId::mark`].
         mark: u8,
     },
     /// Two live nodes are using the same id. Both report the conflict, as do members that have heard from both.

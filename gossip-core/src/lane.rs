@@ -2,8 +2,8 @@
 
 /// The transport channel for a packet. Both lanes may lose, duplicate and reorder packets.
 ///
-/// With encryption, a frame that arrives after a later frame from the same member is dropped as a replay. A stream
-/// transport should therefore preserve order.
+/// A packet on the stream lane is called a *frame*. With encryption, a frame that arrives after a later frame from the
+/// same member is dropped as a replay. A stream transport should therefore preserve order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lane {
     /// For small, latency-sensitive packets. Each is one datagram of at most `transport.datagram_mtu` bytes.

@@ -111,8 +111,8 @@
 //! - **Seed.** Use a new, unpredictable seed for every node and every start.
 //! - **Generation.** [`Identity::generation`] must increase with every restart. Use a persisted counter, or the Unix
 //!   time in milliseconds.
-//! - **Time.** An [`Instant`] is a monotonic time with an epoch of your choice. Also supply the Unix time through
-//!   [`Node::handle_wall_clock`], which the node uses to order concurrent writes.
+//! - **Time.** An [`Instant`] is a monotonic time with an epoch of your choice. The node also needs the Unix time to
+//!   order concurrent writes, so supply it through [`Node::handle_wall_clock`].
 //! - **Transport.** Packets may be lost, duplicated or reordered. [`Lane::Datagram`], typically UDP, is sufficient. If
 //!   you set `transport.stream`, also poll [`Lane::Stream`] for large packets, typically sent over TCP.
 //! - **Backpressure.** Call [`Node::poll_transmit`] only when the transport can accept a packet, because a polled

@@ -1,11 +1,12 @@
 //! The interface between [`crate::Node`] and its protocols: membership, direct messages, broadcast and the key-value
 //! store.
 //!
-//! ```text
-//! a packet arrives     handle for each section, then settle
-//! a timer expires      handle_timeout, then settle
-//! the driver polls     poll_intent, write; then piggyback_on_probe and piggyback fill the remaining space
-//! ```
+//! The node calls the methods of `Protocol` in this order:
+//!
+//! - When a packet arrives: `handle` for each section of the packet, then `settle`.
+//! - When a timer expires: `handle_timeout`, then `settle`.
+//! - When the driver polls for a packet: `poll_intent`, then `write`. Afterwards, `piggyback_on_probe` and `piggyback`
+//!   fill the remaining space.
 //!
 //! Protocols queue *intents*, which describe a packet to send, and encode them only when the driver polls. Membership
 //! has the highest priority, followed by direct messages, broadcast, the key-value store, and parts of large payloads.
@@ -136,7 +137,7 @@ impl<P: Peer> Target<P> {
 
 /// The state machine of one protocol. It queues outgoing packets as intents, and encodes them when the driver polls.
 pub(crate) trait Protocol<P: Peer> {
-    /// The sections that belong to this protocol.
+    /// The packet sections that belong to this protocol.
     type Section<'a>;
     /// The kinds of packets that it sends.
     type Intent;

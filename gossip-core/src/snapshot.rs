@@ -1,13 +1,16 @@
 //! The versioned, checksummed snapshot format for the state that a node needs after a restart.
 //!
+//! Version 2 has the following layout. Sizes in bytes are in parentheses, and all integers are big-endian.
+//!
 //! ```text
-//! "gossip-snapshot" 2 | members: count, (address length 1, address)...
-//!   | runs: count, (id 16, generation 8, first 8, last 8)...
-//!   | keys: count, (owner: 0, or 1 and id 16; key length 4, key, milliseconds to live 8, length 4, what is known of it)...
-//!   | SipHash-2-4 of all before it under the zero key, 8
+//! header    "gossip-snapshot" (15), version (1)
+//! members   count (4), then for each: address length (1), address
+//! runs      count (4), then for each: writer id (16), generation (8), first (8) and last (8) sequence number
+//! keys      count (4), then for each: scope, key length (4), key, TTL in milliseconds (8), state length (4), state
+//! checksum  SipHash-2-4 of all preceding bytes, with the all-zero key (8)
 //! ```
 //!
-//! Counts have 4 bytes, and all integers are big-endian.
+//! The scope is the byte 0 for a shared key, or the byte 1 followed by the owner's 16-byte id.
 //!
 //! The member list has the live members, followed by up to 64 that are down or have not been seen since the last
 //! restart.

@@ -2,8 +2,8 @@
 //! quantiles and more locally.
 //!
 //! Each contribution is a key in its member's own namespace in the key-value store; for example, `aggregate/load` might
-//! hold `0.25`. The store replicates, repairs and persists them, so a query needs no network traffic. Only live members
-//! are included: a contribution stops counting when its member fails or leaves.
+//! hold `0.25`. The store replicates, repairs and persists these keys, so a query needs no network traffic. Only live
+//! members are included: a contribution stops counting when its member fails or leaves.
 //!
 //! In clusters larger than `kv.exact_aggregates`, changed numbers are written to the store only occasionally. Members
 //! instead estimate the statistics by pairwise averaging, which reflects changes within a minute or two. [`Quality`]

@@ -72,8 +72,8 @@ impl<P: PartialEq> DelayedAcks<P> {
             None => self.waiting.push((now + delay(config), target, new)),
         }
 
-        // A message counts against its sender's `direct.max_pending_per_peer` until it is acked, so delay the acks for
-        // at most an eighth of that limit.
+        // A message counts against its sender's `direct.max_pending_per_peer` until it is acked, so cap the number of
+        // delayed acks at an eighth of that limit.
         let max_answers = MAX_WAITING.min(config.direct.max_pending_per_peer / 8);
         (index == MAX_SENDERS || self.waiting[index].2.answers.len() >= max_answers).then(|| self.remove(index))
     }

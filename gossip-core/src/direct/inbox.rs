@@ -26,7 +26,7 @@ pub(super) struct Inbox {
     pub(super) unsaved: Unsaved,
 }
 
-/// The messages that arrived from one generation of a sender.
+/// The deduplication state for one generation of a sender.
 #[derive(Debug)]
 struct Sender {
     generation: u64,

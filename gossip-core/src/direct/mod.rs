@@ -1,8 +1,8 @@
 //! Reliable, unordered messages to a single member.
 //!
 //! Send a message with [`Node::send_to`](crate::Node::send_to). It is retransmitted until it is acknowledged or
-//! delivery fails, and [`Event::Sent`] reports the outcome. The receiver gets an [`Event::Direct`]. It discards
-//! duplicates by their sequence number within the sender's generation, as in RFC 9293 §3.4.
+//! delivery fails, and [`Event::Sent`] reports the outcome. The receiver gets an [`Event::Direct`]. Duplicates are
+//! detected by their sequence number within the sender's generation and discarded, as in RFC 9293 §3.4.
 
 mod delayed;
 mod facade;

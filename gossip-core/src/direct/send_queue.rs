@@ -9,7 +9,7 @@ use crate::lane::Lane;
 use crate::protocol::{Intents, MAX_FRAMES, Target};
 use crate::stats::Stats;
 
-/// The number of a round-robin pass over the receivers, in which each gets at most one frame on the stream lane.
+/// Identifies a round-robin pass over the receivers. Each pass sends at most one frame per receiver on the stream lane.
 pub(super) type Round = u64;
 
 #[derive(Debug)]

@@ -91,8 +91,8 @@ impl StallDetector {
         is_due
     }
 
-    /// Returns whether to report a stall now. Reports repeat, because the fallback to fragmented datagrams can lose
-    /// frames too.
+    /// Returns whether to report a stall now. A report can make the node send frames as fragmented datagrams instead.
+    /// Those can be lost too, so the report repeats for as long as the stall lasts.
     pub(super) fn take_stall(&mut self, now: Instant, link: &Link) -> bool {
         let is_due = self.report_at <= now;
         if is_due {

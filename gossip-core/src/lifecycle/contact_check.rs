@@ -21,8 +21,8 @@ use crate::time::Instant;
 /// A member that started at least this many milliseconds before this node is assumed to belong to the existing cluster,
 /// so finding one counts as a response from a contact.
 const SENIOR_MS: u64 = 10_000;
-/// How long to wait for responses from the other addresses of a contact that has several. They may never respond,
-/// because they may be stale or in another address family.
+/// How long to wait for a contact's remaining addresses to respond, if it has several. An address that is stale or in
+/// another address family may never respond.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(8);
 /// The time that the committee's voters need to find a restarted contact, in multiples of `membership.join_retry`.
 const REDISCOVERY_RETRIES: u32 = 6;

@@ -20,7 +20,7 @@ use crate::time::Instant;
 const MIN_SYNC_DELAY: Duration = Duration::from_millis(10);
 /// The interval between sync requests is the time since the first peer was found, divided by this number.
 const SYNC_DELAY_DIVISOR: u32 = 4;
-/// A member that started this many milliseconds before this node is assumed to have the keys.
+/// A member that started at least this many milliseconds before this node is assumed to have the keys.
 const ESTABLISHED_MS: u64 = 60_000;
 /// If this many of the members that this node syncs with are still joining, the whole cluster is assumed to be
 /// starting.
@@ -274,7 +274,8 @@ impl Copying {
     }
 }
 
-/// The time that members need to find a restarted contact. They retry it three times per `membership.join_retry`.
+/// The time that members need to find a restarted contact. They try to reach it three times per `membership.join_retry`
+/// interval.
 fn rediscovery_time<P: Peer>(node: &Node<P>) -> Duration {
     node.config().membership.join_retry * 2 / 3
 }
@@ -289,7 +290,8 @@ pub(super) fn is_full<P: Peer>(node: &Node<P>) -> bool {
     node.lacks_memory_for_keys() || node.kv().len() + node.kv().deleted_counters() >= node.config().kv.max_entries
 }
 
-/// Returns how many milliseconds earlier than this node a member started, judging by their generations.
+/// Returns how many milliseconds before this node a member started, treating each generation as a start time in Unix
+/// milliseconds.
 pub(super) fn head_start_ms<P: Peer>(node: &Node<P>, id: NodeId) -> u64 {
     let member = node.members().get(id).filter(|member| member.status.is_live());
     member.map_or(0, |member| node.identity().generation.saturating_sub(member.generation))

@@ -98,7 +98,7 @@ impl Sums {
         self.buckets.iter().map(move |(bucket, count)| (middle(*bucket), count / self.totals[0]))
     }
 
-    /// Maximum relative error of [`Self::shares`]: half of the width of a bucket.
+    /// Maximum relative error of the midpoints that [`Self::shares`] returns: half of the width of a bucket.
     pub(crate) fn error(&self) -> f64 {
         f64::from(1_u32 << self.merges.min(31)) / 32.0
     }
