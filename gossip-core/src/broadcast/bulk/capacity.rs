@@ -193,8 +193,8 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Frees space for publishing by moving downloads to the backlog if their origin has departed and no member has
-    /// offered their parts for a long time.
+    /// Frees space for publishing by moving downloads to the backlog. A download is moved if its origin has departed,
+    /// it has made no progress for `IDLE`, and neither this node nor any partner is known to have any of its parts.
     ///
     /// Such downloads would otherwise cycle between the backlog and the store, keeping the store full until they time
     /// out.

@@ -1,8 +1,9 @@
-//! Tells the origin of a large payload when all members have it, so that it can be evicted.
+//! Notifies the origin once all members have a large payload, so that the origin can evict the payload.
 //!
 //! Confirmations retrace the manifest's path. A member confirms upstream once it has the payload and all its downstream
 //! neighbours have confirmed (the echo algorithm: Chang, IEEE TSE 1982). If a link fails or a member runs an older
-//! version, the result is *doubtful*, and the origin retains the payload until it has not been requested for a while.
+//! version, the result is *doubtful*: some members may lack the payload. The origin then retains it until requests for
+//! it have stopped for a while.
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -12,7 +12,8 @@ const REORDERING_DECAY: u32 = 64;
 
 #[derive(Debug)]
 pub(super) struct Downlink {
-    /// The shared window. It is unlimited until a queue overflows, so initially only the per-partner windows apply.
+    /// The shared window. It is unlimited until a network queue overflows, so initially only the per-partner windows
+    /// apply.
     limit: Limit,
     sensor: QueueSensor,
     /// The longest recent delay of a reordered part, relative to the part that overtook it.

@@ -27,8 +27,9 @@ use crate::wire::{Item as _, Writer, tag};
 const PARTNERS: usize = 10;
 /// Maximum number of download partners in this node's own zone. It applies only if the zone has other members.
 const LOCAL_PARTNERS: usize = 6;
-/// Number of extra download partners allowed so that payloads can enter a zone. The extra partners are publishers,
-/// neighbours that push parts, and the zone's gateway (the member that downloads from other zones).
+/// Number of download partners allowed in addition to `PARTNERS` if this node's zone has other members. The extra slots
+/// are for members that bring payloads into the zone: publishers, neighbours that push parts, and the zone's gateway
+/// (the member that downloads from other zones).
 const SOURCES: usize = 4;
 /// Interval at which a responsive partner is asked which parts it has, as a multiple of the typical response timeout.
 const POLL_TIMEOUTS: u32 = 8;
@@ -43,8 +44,8 @@ const REQUESTS_PER_WINDOW: usize = 64;
 const MAX_REQUEST_BATCH: usize = 16;
 
 impl<P: Peer> Bulk<P> {
-    /// Returns how many more download partners may be added in remote zones or in the local zone. A node that shares no
-    /// zone with others has a single quota for both.
+    /// Returns how many more download partners may be added in remote zones or in the local zone. If this node's zone
+    /// has no other members, a single quota covers both.
     fn free_partner_slots(&self, is_remote: bool) -> usize {
         let is_source = self.partners.iter().filter(|(_, partner)| partner.is_source);
         let taken = is_source.filter(|(_, partner)| !self.zone.is_shared() || partner.is_remote == is_remote).count();

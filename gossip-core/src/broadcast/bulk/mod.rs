@@ -2,7 +2,7 @@
 //!
 //! Such a payload (a *body* in the wire format) is split into *parts*, and only a *manifest* that describes it is
 //! broadcast. Members then download it as in BitTorrent (Cohen, P2PEcon 2003): they request parts from several
-//! *partners* concurrently, rarest first, and serve parts before they have the whole payload. The origin initially
+//! *partners* concurrently, rarest first, and serve parts before their own download is complete. The origin initially
 //! offers each part to a single partner ("super-seeding"), so it uploads little more than one copy. A delay-based
 //! congestion window limits the parts in flight. `download` and `upload` implement the two sides.
 //!
@@ -220,7 +220,7 @@ impl<P: Peer> Bulk<P> {
             || ordered.filter_map(|short| self.bodies.get(short)).any(|body| body.is_ordered && is_this(body))
     }
 
-    /// Whether parts were exchanged in the last few seconds.
+    /// Whether this node has any partners. Idle partners are removed, so true implies a recent or ongoing transfer.
     pub(super) fn is_busy(&self) -> bool {
         self.partners.iter().next().is_some()
     }

@@ -232,8 +232,8 @@ impl<P: Peer> Partner<P> {
         self.recent.push_back((body, part, leaves_at));
     }
 
-    /// Whether this node sent the part less than `rtt` ago, so that it was still in flight when the partner requested
-    /// it.
+    /// Whether this node sent the part less than `rtt` ago. If so, the part was still in flight when the partner
+    /// requested it.
     pub(super) fn is_in_flight(&self, now: Instant, rtt: Duration, body: ShortId, part: u32) -> bool {
         let mut recent = self.recent.iter().rev().take_while(|(.., at)| now < *at + rtt);
         recent.any(|(sent, number, _)| (*sent, *number) == (body, part))

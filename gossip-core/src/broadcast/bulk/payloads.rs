@@ -28,8 +28,8 @@ impl<P: Peer> Broadcast<P> {
         self.report_complete(cx);
     }
 
-    /// Advertises to a neighbour whether this node confirms and streams payloads. If the payload store is empty, the
-    /// advertisement is sent only on new links.
+    /// Tells a neighbour that this node supports payload confirmations, and whether it can also stream payloads. If the
+    /// payload store is empty, the advertisement is sent only on new links.
     pub(in crate::broadcast) fn write_capability(&mut self, cx: &Cx<'_, P>, to: &Target<P>, packet: &mut Writer<'_>) {
         let link = to.row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get_mut(slot));
         if let Some(link) = link.filter(|link| link.capability_adverts > 0 || self.bulk.bytes() > 0) {

@@ -1,5 +1,5 @@
 //! Pushes payloads of a few parts along the tree, directly after their manifest. This avoids a request round trip, so
-//! they arrive as quickly as single-datagram messages. The receiver requests only the parts that were lost.
+//! such payloads arrive as quickly as single-datagram messages. The receiver requests only the parts that were lost.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

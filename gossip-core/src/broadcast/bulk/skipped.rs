@@ -1,8 +1,8 @@
 //! Lazy downloading of large payloads that were published before this node started.
 //!
 //! These payloads are fetched only if the application requests them, or if a member that may hold them departs. In the
-//! second case, this node replaces the departed member's copy, because an offline member may still need the payload. It
-//! does so after any departure, since a newly joined node cannot tell whether any members are offline.
+//! second case, this node replaces the departed member's copy, because an offline member may still need the payload.
+//! Any departure triggers the download, since a newly joined node cannot tell whether any members are offline.
 
 use core::time::Duration;
 

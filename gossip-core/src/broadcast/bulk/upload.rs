@@ -18,8 +18,8 @@ use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::{Get, Part, Run, runs};
 use crate::wire::{Item as _, List, NoSpace, Writer, tag};
 
-/// After a member asks which parts this node has, it is notified of new parts for at least this long. Members that use
-/// the first wire version repeat their query every second.
+/// After a member asks which parts this node has, this node announces new parts to that member for at least this long.
+/// Members that use the first version of the wire format repeat their query every second.
 pub(super) const INTEREST: Duration = Duration::from_secs(4);
 /// Maximum number of payloads handled per availability query.
 pub(in crate::broadcast) const MAX_WANTED: usize = 16;
@@ -104,7 +104,7 @@ impl<P: Peer> Bulk<P> {
             !body.open && partner.offered <= block_len(partner.upload_rate.parts()) * (MAX_BLOCKS as u32 - 1);
         if opens {
             // Do not announce the full payload, or everyone would download from this node. Members that are missing
-            // parts will discover it by polling.
+            // parts find out by polling that this node has them.
             self.partners.iter_mut().for_each(|(_, partner)| partner.withdraw_offers(get.body));
             if body.is_offered_across_zones() {
                 // The local and remote zones do not exchange parts with each other, so each needs its remaining parts

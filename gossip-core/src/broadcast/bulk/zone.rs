@@ -36,8 +36,8 @@ impl<M: Copy> Zone<M> {
         Self { revision: None, members: Vec::new(), gateway: None, rank: 0 }
     }
 
-    /// Ranks this node within its zone. The highest short name ranks first, because the member with the lowest is
-    /// already the root of the tree.
+    /// Ranks this node within its zone. Members are ranked by a hash of their identity, highest first, because the
+    /// member with the lowest hash already serves as the root of the broadcast tree.
     pub(super) fn new(revision: u64, own_name: u32, members: Vec<M>, name: impl Fn(M) -> u32) -> Self {
         let before = || members.iter().copied().filter(|member| name(*member) > own_name);
         let gateway = before().max_by_key(|member| name(*member));

@@ -22,7 +22,7 @@ const MAX_DOUBLINGS: u32 = 4;
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
 /// How long after the most recent loss the count of missed messages is still reported.
 const LOSS_SHOWN: Duration = Duration::from_secs(300);
-/// How long a member must block the window before it is reported as a laggard.
+/// How long a member must keep the flow control window from advancing before it is reported as a laggard.
 const WAIT_SHOWN: Duration = Duration::from_secs(1);
 
 /// A member that does not keep up with this node's messages, from
@@ -144,8 +144,8 @@ impl Follower {
             return;
         }
         let received = report.received.clamp(window.released, window.last());
-        // A member that has received every message is not stalled. It is only waiting for its local subscribers, and
-        // applies its own timeout to them.
+        // A member that has received every message up to the checkpoint (`mark`) is not stalled. It is only waiting for
+        // its local subscribers, and applies its own timeout to them.
         if received > self.received || received >= window.mark {
             self.reset_stall_timer();
         } else if let Some(stall) = &mut self.stall {

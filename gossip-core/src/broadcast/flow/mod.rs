@@ -38,8 +38,8 @@ const MARK_PERCENT: u64 = 25;
 /// A member counts as lagging once its unread messages fill this percentage of the window.
 const LAG_PERCENT: u64 = 80;
 /// The publisher sends its first progress query after `broadcast.ordered_bytes / ORDERED_DIVISOR` bytes of ordered
-/// messages. The query tells receivers that they can fetch these messages again, so it must arrive before their reorder
-/// buffers fill up.
+/// messages. The query tells receivers that the publisher retains these messages for retransmission. Receivers need to
+/// know this before their reorder buffers fill up.
 const ORDERED_DIVISOR: u64 = 16;
 /// Maximum number of progress queries sent in one pass over the other members.
 const MAX_QUERIES: usize = 16;
@@ -55,8 +55,8 @@ impl<P: Peer> Broadcast<P> {
     /// Adds a newly published message to the window.
     pub(super) fn enter_window(&mut self, cx: &mut Cx<'_, P>, message: &StoredMessage) {
         self.reset_flow_if_renewed(cx);
-        // A memory budget also limits the number of messages in the history. Charge each message a minimum size, so
-        // that the window fills up before that limit is reached.
+        // A memory budget also limits the number of messages in the history. Count each message as having at least a
+        // minimum size, so that the window fills up before that limit is reached.
         let bytes = size(message).max(cx.config.broadcast.history_bytes / (cx.budget.rows / 4 * 3));
         self.flow.window.push(cx.now, bytes, message.is_for_application() && cx.config.broadcast.repair);
         self.slide_window(cx, 0);

@@ -13,12 +13,12 @@ use crate::protocol::Cx;
 use crate::wire::flow::{MAX_WANTED_BYTES, Question, Report};
 use crate::wire::{Writer, tag};
 
-/// Approximate maximum size of the messages that one report requests.
+/// Approximate limit on the total size of the messages that one report requests.
 const MAX_REQUESTED_BYTES: usize = 64 << 10;
 /// Once a repair has stalled for this long, this node requests missing messages even if other repairs have exhausted
 /// the rate limit. Otherwise the origin would consider this node stuck.
 const STARVED_AFTER: Duration = Duration::from_secs(2);
-/// Approximate size of the messages that a stalled repair requests while the rate limit is exhausted.
+/// Approximate total size of the messages that a stalled repair requests while the rate limit is exhausted.
 const MIN_REQUESTED_BYTES: usize = 4 << 10;
 
 impl<P: Peer> Broadcast<P> {

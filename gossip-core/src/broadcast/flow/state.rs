@@ -16,7 +16,8 @@ use crate::unread::Arrears;
 /// How full the window may get, in percent, before urgent and internal messages are rejected. The value exceeds 100 so
 /// that these messages can still be published when ordinary messages have filled the window.
 const RESERVE_PERCENT: u64 = 125;
-/// Percentage of the window that the publisher may use while some member's subscribers are several windows behind.
+/// Percentage of the window that the publisher may use while the subscribers on some member have several windows' worth
+/// of unread messages.
 const OVERLOADED_PERCENT: u64 = 6;
 /// Retry delay for a publisher whose window is full.
 const RETRY_AFTER: Duration = Duration::from_millis(10);
@@ -29,8 +30,8 @@ pub(crate) struct Flow {
     pub(super) generation: u64,
     pub(super) window: Window,
     pub(super) followers: BTreeMap<NodeId, Follower>,
-    /// Whether the subscribers on some member are several windows behind. Members that this node has stopped waiting
-    /// for do not count.
+    /// Whether the subscribers on some member have several windows' worth of unread messages. Members that this node
+    /// has stopped waiting for do not count.
     pub(super) is_overloaded: bool,
     pub(in crate::broadcast) review_at: Option<Instant>,
     pub(super) repairs: Vec<Repair>,

@@ -6,8 +6,8 @@ use crate::config::Config;
 use crate::time::Instant;
 use crate::window::MAX_SEQUENCE_GAP;
 
-/// Window size in messages. The window and its reserve for urgent messages together fit within the sequence range that
-/// a receiver tracks.
+/// Window size in messages. The window and the extra capacity reserved for urgent messages together fit within the
+/// sequence range that a receiver tracks.
 pub(super) const MAX_MESSAGES: u64 = MAX_SEQUENCE_GAP / 4 * 3;
 
 /// Limits the window to the amount of data that can be sent in this many seconds at `max_bytes_per_second`. The limit

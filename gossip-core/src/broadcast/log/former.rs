@@ -1,8 +1,8 @@
 //! Repairs the messages that an origin sent before it restarted.
 //!
 //! A [generation](crate::membership) of an [origin](crate::broadcast) becomes *former* once this node sees a later one.
-//! Its messages are excluded from fingerprints, so a member cannot detect that it has missed one. Members that hold
-//! such messages therefore announce them proactively, in a separate digest.
+//! The messages of a former generation are excluded from anti-entropy fingerprints, so a member cannot detect that it
+//! has missed one of them. Members that hold such messages therefore announce them proactively, in a separate digest.
 //!
 //! The record of a former generation is *closed* when its messages have left the history. From then on, all messages of
 //! that generation are treated as already received, so that none is delivered twice.

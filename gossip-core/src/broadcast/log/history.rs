@@ -1,8 +1,8 @@
 //! The cache of recent messages, from which other members recover the ones that they missed.
 //!
 //! Messages are stored in order of arrival and evicted by total size and age. If a message expires, is replaced or
-//! cancelled, or arrives without content, its id is still stored, so that sequence ranges stay contiguous and
-//! fingerprints match.
+//! cancelled, or arrives without content, its id is still stored, so that sequence ranges stay contiguous and the
+//! hashes that members compare for anti-entropy (*fingerprints*) match.
 
 use alloc::vec::Vec;
 use core::time::Duration;

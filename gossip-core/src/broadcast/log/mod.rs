@@ -94,7 +94,8 @@ impl Retention {
     pub(crate) fn given<P: Peer>(cx: &Cx<'_, P>, settled_after: Duration) -> Self {
         let config = &cx.config.broadcast;
         let history = timing::retention_time_given(cx, settled_after);
-        // Some modes rely on anti-entropy alone, so in those modes anti-entropy must cover even the newest messages.
+        // The pull and push-pull modes rely on anti-entropy alone, so in those modes anti-entropy must cover even the
+        // newest messages.
         let settled_after = if config.mode.compares() { Duration::ZERO } else { settled_after };
         let (history_bytes, max_origins) = (config.history_bytes, config.max_origins);
         let span = MAX_SEQUENCE_GAP.min(cx.budget.sequence_span as u64);
@@ -321,8 +322,8 @@ impl Log {
             // table bounds the number of such origins.
             let is_crowded = known && self.origins.len() >= 2 * retention.max_origins;
             if !known {
-                // To make space for a non-member, always start the eviction scan at the same position, so that a flood
-                // of non-members cannot evict every other origin.
+                // To make space for a non-member, restart the eviction scan at the digest cursor instead of letting the
+                // scan advance, so that a flood of non-members cannot evict every other origin.
                 self.checked = self.announced;
             }
             let made_room =

@@ -29,8 +29,8 @@ impl<P: Peer> Broadcast<P> {
         let average_bytes = self.log.history.average_bytes();
         let capacity = MAX_SEQUENCE_GAP.min((cx.config.broadcast.history_bytes / average_bytes) as u64);
         let Some(origin) = self.log.origins.get_mut(&pushed.origin) else { return };
-        // Skip catch-up messages, which are not urgent, and messages that are too old to still be in any member's
-        // history.
+        // Skip messages published before this node learned of the origin, because they are not urgent. Also skip
+        // messages that are too old to still be in any member's history.
         let oldest = origin.from.max(origin.history.saturating_add(1)).max(pushed.sequence.saturating_sub(capacity));
         let newest = pushed.sequence.saturating_sub(capacity / OVERDUE_DIVISOR);
         if origin.generation != pushed.generation || origin.floor() >= newest || !self.pull_rate_limit.allows(cx.now) {

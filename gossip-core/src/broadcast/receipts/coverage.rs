@@ -76,8 +76,8 @@ impl Default for Survey {
 impl Survey {
     /// Polls until at least the fraction `share` (0 to 1) of the members has the message, at 95 % confidence.
     ///
-    /// The sample is as large as necessary, up to 1024 members. In larger clusters, the highest fraction that can be
-    /// confirmed is therefore 0.996.
+    /// The sample is as large as necessary, up to 1024 members. In a cluster much larger than that, the highest
+    /// fraction that can be confirmed is therefore 0.996.
     pub fn until(share: f64) -> Self {
         let share = if share.is_nan() { 1.0 } else { share.clamp(0.0, 1.0) };
         let share_ppm = (share * ONE as f64) as u32;

@@ -52,8 +52,8 @@ pub(crate) struct MessageHandOver {
     /// The token of each receipt query, which matches a response to its chunk of messages.
     tokens: Vec<u16>,
     resends_left: usize,
-    /// The live targets that have responded. The handoff waits until each of them has every payload, because other
-    /// members only cache payloads and may evict them.
+    /// The live targets that have responded. The handoff waits until each of these targets has every payload, because
+    /// members other than the publisher only cache payloads and may evict them.
     answering: TargetSet,
 }
 

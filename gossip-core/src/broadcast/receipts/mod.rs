@@ -40,8 +40,8 @@ const MAX_RECEIPT_REQUESTS: u8 = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Delivery {
-    /// Number of neighbours that the message was pushed to, or of random members if the node had no neighbours. Some
-    /// copies may still be queued.
+    /// Number of members that the message was pushed to. These are the node's neighbours, or random members if it had
+    /// no neighbours. Some copies may still be queued.
     pub pushed: usize,
     /// Number of members known to have the message.
     pub acknowledged: usize,
@@ -173,7 +173,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Asks a few members whether they have the unacknowledged messages that this node sent to random members.
+    /// Asks a few members whether they have the unacknowledged messages that this node published while it had no
+    /// neighbours.
     fn query_unlinked(&mut self, cx: &mut Cx<'_, P>, unlinked: &[HistoryIndex]) {
         let rows = cx.table.pick(cx.rng, cx.config.broadcast.fanout, |_| true);
         self.receipts.unlinked.clear();

@@ -1,4 +1,5 @@
-//! Streams large payloads along the tree between nearby neighbours, which uses far less CPU than one datagram per part.
+//! Streams large payloads along the tree between neighbours with a low RTT. Streaming uses far less CPU than sending
+//! one datagram per part.
 //!
 //! A member sends an *order*, a request for a range of parts, to the neighbour that sent it the manifest. That
 //! neighbour responds on the stream lane with *spans* of consecutive parts as soon as it has them.

@@ -27,8 +27,8 @@ const MAX_STREAM_RTT: Duration = Duration::from_millis(10);
 const INITIAL_WINDOW: usize = 16 << 10;
 /// Maximum size of the window. It stays below the 1 MiB that transports queue per peer.
 const MAX_WINDOW: usize = 768 << 10;
-/// A stream request can grow the window only if it completes within this time. Otherwise it counts as late. Reaching
-/// the maximum window therefore requires a throughput of about 4 MB/s, which shows that the link is fast.
+/// A stream request can grow the window only if it completes within this time. Otherwise it counts as late. To reach
+/// the maximum window, a link must deliver `MAX_WINDOW / GROWTH` bytes in this time, which is about 4 MB/s.
 const FAST_ORDER_TIME: Duration = Duration::from_millis(50);
 /// When a request completes in time, the window grows to this multiple of the bytes that were outstanding when the
 /// request was sent.

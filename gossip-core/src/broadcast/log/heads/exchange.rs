@@ -1,8 +1,8 @@
 //! Anti-entropy for the heads, which record each publisher's first and last sequence numbers.
 //!
-//! Membership probes periodically carry a fingerprint of all heads. A member whose own fingerprint differs responds
-//! with its per-bucket hashes, and receives the heads in the buckets that differ. A lost packet only delays the
-//! exchange by one round.
+//! Membership probes periodically carry a fingerprint of all heads. The heads are grouped into hash buckets. A member
+//! whose own fingerprint differs responds with one hash per bucket, and receives the heads in the buckets that differ.
+//! A lost packet only delays the exchange by one round.
 
 use core::time::Duration;
 

@@ -1,9 +1,16 @@
 //! The on-disk format of the heads (each publisher's first and last sequence numbers). Times are in Unix milliseconds.
 //!
+//! The number after a field is its size in bytes.
+//!
 //! ```text
-//! owed since 8 | count 4 | heads
-//! head    id 16 | generation 8 | first: number 8, time 8 | last: the same | quiet through 8 | accounted through 8
+//! file     expected_since 8 | number of heads 4 | head, repeated
+//! head     node id 16 | generation 8 | first message | last message | quiet_through 8 | accounted_through 8
+//! message  sequence number 8 | publication time 8
 //! ```
+//!
+//! - `expected_since`: this node expects all messages published since this time.
+//! - `quiet_through`: there are no application messages after the last message, up to this sequence number.
+//! - `accounted_through`: every expected message up to this sequence number was received or reported as lost.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

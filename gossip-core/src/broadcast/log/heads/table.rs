@@ -119,7 +119,7 @@ impl Heads {
     }
 
     /// Stops expecting messages published up to `time`. Call this when discarding a head. Otherwise, if another member
-    /// sent that head again, its messages would appear to be lost.
+    /// sent that head again, the messages that the head covers would appear to be lost.
     fn stop_expecting_until(&mut self, time: Millis) {
         self.expected_since = self.expected_since.max(time.saturating_add(AGE_TOLERANCE));
     }
