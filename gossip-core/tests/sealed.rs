@@ -214,6 +214,7 @@ fn a_suspended_member_rejoins_promptly_after_its_peers_have_forgotten_it() {
         for peer in 1..=3 {
             assert_eq!(lab.status(suspended, peer), Some(Status::Alive), "node {suspended}, as seen by node {peer}");
         }
+        assert_eq!(lab.node(suspended).stats().dropped_replayed, 0);
     }
 }
 

@@ -213,14 +213,22 @@ struct Pairs {
 impl Pairs {
     /// Returns the state for a member. It is reset whenever the member's generation changes.
     fn of<P: Peer>(&mut self, table: &Table<P>, index: MemberIndex) -> &mut Pair {
-        let (at, short) = (index.number(), table.row(index).short());
+        let at = index.number();
         if self.list.len() <= at {
             self.list.resize(at + 1, Pair::default());
         }
-        if self.list[at].peer != short {
-            self.list[at] = Pair::new(short, self.sent);
+
+        let row = table.row(index);
+        let pair = &mut self.list[at];
+        if pair.peer != row.short() {
+            *pair = Pair::new(row.short(), self.sent);
+        } else if pair.inserted_at != row.inserted_at {
+            // The member was forgotten and has returned to the same index. Packets to it have used the shared counter
+            // in the meantime.
+            pair.skip_to(self.sent);
         }
-        &mut self.list[at]
+        pair.inserted_at = row.inserted_at;
+        pair
     }
 
     /// Makes the sequence numbers for new peers start above `number`.

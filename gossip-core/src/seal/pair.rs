@@ -88,6 +88,8 @@ pub(super) enum Rejected {
 pub(super) struct Pair {
     /// The peer's short name (a hash of its id and generation), which ties this state to one generation.
     pub(super) peer: u32,
+    /// The `inserted_at` of the peer's table row when this state was last used.
+    pub(super) inserted_at: u16,
     /// The generation (epoch) of this node that the replay window applies to.
     epoch: u32,
     /// The last sequence number sent.
@@ -168,8 +170,8 @@ impl Pair {
         due
     }
 
-    /// Advances the outgoing sequence number past `received`, the highest one that the member has seen. This is needed
-    /// if this node was rolled back to an earlier state.
+    /// Advances the outgoing sequence number past `received`, the highest one that the member may have seen. This is
+    /// needed if this node was rolled back to an earlier state, or had forgotten the member.
     pub(super) fn skip_to(&mut self, received: u64) {
         self.sent = self.sent.max(received.min(self.sent.saturating_add(MAX_JUMP)));
     }

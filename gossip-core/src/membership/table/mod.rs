@@ -126,7 +126,7 @@ impl<P: Peer> Table<P> {
             push(&mut self.states, MemberState::new());
             (self.rows.len() - 1) as u32
         });
-        self.rows[at as usize] = Some(row);
+        self.rows[at as usize] = Some(Row { inserted_at: self.revision as u16, ..row });
         self.states[at as usize].expect_profile(record.profile);
         let (rows, hasher) = (&self.rows, &self.hasher);
         let hash = |at: &u32| hasher.hash_bytes(row_of(rows, *at).member.id.as_bytes());

@@ -82,6 +82,10 @@ pub(crate) struct Row<P> {
     pub(in crate::membership) position: u32,
     pub(super) next_in_bucket: u32,
     pub(super) previous_in_bucket: u32,
+    /// The low bits of the table's revision when this row was inserted. They change if the member is forgotten and
+    /// later added again.
+    #[cfg_attr(not(feature = "sealed"), allow(dead_code, reason = "only encryption reads it"))]
+    pub(crate) inserted_at: u16,
     pub(crate) status: Status,
     /// Whether the member knows this node's generation, so that packets to it can carry this node's short name instead
     /// of the full identity.
@@ -102,6 +106,7 @@ impl<P: Peer> Row<P> {
             position,
             next_in_bucket: NONE,
             previous_in_bucket: NONE,
+            inserted_at: 0,
             status,
             knows_me: false,
             frames: Frames::Unheard,
