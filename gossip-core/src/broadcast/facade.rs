@@ -259,13 +259,13 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
 
     /// Skips downloading the large payloads of messages published before `time`. Call this before joining.
     ///
-    /// By default, a joining node fetches all payloads published within `broadcast.history`. Even after this call, the
-    /// node fetches them if it knows only one other member, if any member departs, or if you call
+    /// By default, a joining node fetches the payloads of all messages that are younger than `broadcast.history`. Even
+    /// after this call, the node fetches them if it knows only one other member, if any member departs, or if you call
     /// [`Self::fetch_skipped_payloads`].
     ///
     /// Message ages are accurate only to a few tenths of a second, so payloads from the last second before `time` are
-    /// still fetched. Publication times saturate at [`Instant::ZERO`], so nothing is skipped unless `time` is more than
-    /// a second after that. Start your clock accordingly.
+    /// still fetched. A message published before your clock started is treated as published at [`Instant::ZERO`].
+    /// Nothing is skipped unless `time` is more than a second after that, so start your clock at a later value.
     pub fn skip_payloads_before(&mut self, time: Instant) {
         self.state.bulk.skipped = Skipped::sent_before(time);
     }

@@ -75,7 +75,8 @@ mod tests {
         for message in 0..200_u64 {
             uplink.count(Instant::from_micros(1_000_000 + message * 100_000));
             for position in 0..8 {
-                // The smoothed RTT already includes the delay of the middle position.
+                // `late` is relative to the smoothed RTT, which includes the average queueing delay. The simulated
+                // delays are therefore centred on the middle of the send order (position 3.5).
                 let late = (2 * position as i64 - 7) * copy / 2 + rng.below(jitter + 1) as i64 - jitter as i64 / 2;
                 uplink.sample(position, 8, late);
             }
