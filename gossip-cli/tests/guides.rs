@@ -119,7 +119,8 @@ fn the_commands_of_the_guides_work() {
 #[test]
 fn each_guarantee_names_tests_that_exist() {
     let page = fs::read_to_string(root().join("docs/guarantees.md")).unwrap();
-    let rows = page.lines().filter(|line| line.starts_with("| ") && !line.to_lowercase().ends_with("| test |"));
+    let (guarantees, _counts) = page.split_once("\n## Measured trade-offs").unwrap();
+    let rows = guarantees.lines().filter(|line| line.starts_with("| ") && !line.to_lowercase().ends_with("| test |"));
 
     let mut tests_named = 0;
     for row in rows {

@@ -10,6 +10,7 @@ mod addresses_in_hints_arrive;
 mod aggregates;
 mod autoscaler;
 mod counters_and_sets;
+mod counts;
 mod estimates_of_paths_do_not_slow_down;
 mod every_member_is_reached;
 mod every_row_keeps_its_floor;

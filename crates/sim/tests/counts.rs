@@ -1,0 +1,94 @@
+//! Compares the anomalies counted in random histories with the table "Measured trade-offs" in `docs/guarantees.md`.
+//!
+//! The seeds are fixed, but any change to the protocols reshuffles their random choices. So a count may differ from
+//! the table by its [`noise`]. A count of zero has no noise.
+
+use std::fs;
+
+const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
+
+#[derive(Debug, PartialEq)]
+enum Verdict {
+    Passed,
+    /// The table has no row for the count.
+    Unlisted,
+    /// The count is higher than in the last release, and the manual does not accept that.
+    Worse,
+    /// The table's current figure no longer describes the code.
+    Outdated,
+}
+
+/// The standard deviation of a count of rare, independent events.
+fn noise(count: u64) -> u64 {
+    count.isqrt()
+}
+
+/// Returns the cells that follow `name` in the table row that starts with it.
+fn row<'a>(page: &'a str, name: &str) -> Option<Vec<&'a str>> {
+    page.lines().find_map(|line| {
+        let mut cells = line.strip_prefix('|')?.split('|').map(|cell| cell.trim().trim_matches('`'));
+        (cells.next()? == name).then(|| cells.collect())
+    })
+}
+
+/// Parses a number that may have spaces between groups of digits.
+fn number(cell: &str) -> Option<u64> {
+    cell.replace(' ', "").parse().ok()
+}
+
+/// Takes the pages `guarantees.md` and `compatibility.md`.
+fn judge(guarantees: &str, compatibility: &str, name: &str, count: u64) -> Verdict {
+    let figures = row(guarantees, name).and_then(|cells| Some((number(cells.get(1)?)?, number(cells.get(2)?)?)));
+    let Some((released, current)) = figures else { return Verdict::Unlisted };
+    let accepted = row(compatibility, name).and_then(|cells| number(cells.get(1)?));
+    let limit = released.max(accepted.unwrap_or(0));
+
+    if count > limit + noise(limit) {
+        Verdict::Worse
+    } else if count.abs_diff(current) > noise(current) {
+        Verdict::Outdated
+    } else {
+        Verdict::Passed
+    }
+}
+
+/// Prints the counts, and fails if one has risen since the last release or differs from the published figure.
+pub(crate) fn check(counts: &[(&str, u64)]) {
+    let read = |page: &str| fs::read_to_string(format!("{DOCS}/{page}")).unwrap();
+    let guarantees = read("guarantees.md");
+    let compatibility = read("compatibility.md");
+
+    let mut failures = Vec::new();
+    for &(name, count) in counts {
+        let verdict = judge(&guarantees, &compatibility, name, count);
+        println!("{name:<44} {count:>8}  {verdict:?}");
+        if verdict != Verdict::Passed {
+            failures.push(format!("{name} = {count}: {verdict:?}"));
+        }
+    }
+    assert!(
+        failures.is_empty(),
+        "{}\nUpdate the table in docs/guarantees.md. A rise also needs an accepted difference in docs/compatibility.md.",
+        failures.join("\n")
+    );
+}
+
+#[test]
+fn a_count_may_rise_only_as_far_as_the_manual_accepts() {
+    let table = "| `returns` | Meaning. | 100 | 144 |\n| `losses` | Meaning. | 0 | 0 |";
+    let accepted = "| `returns` | 0.1.6 | `144` | Reason. |";
+    assert_eq!(judge(table, "", "returns", 144), Verdict::Worse);
+    assert_eq!(judge(table, accepted, "returns", 156), Verdict::Passed);
+    assert_eq!(judge(table, accepted, "returns", 157), Verdict::Worse);
+    assert_eq!(judge(table, accepted, "losses", 0), Verdict::Passed);
+    assert_eq!(judge(table, accepted, "losses", 1), Verdict::Worse);
+    assert_eq!(judge(table, accepted, "starts", 0), Verdict::Unlisted);
+}
+
+#[test]
+fn losing_an_improvement_fails_although_the_release_was_worse() {
+    let table = "| `returns` | Meaning. | 1 000 | 400 |";
+    assert_eq!(judge(table, "", "returns", 420), Verdict::Passed);
+    assert_eq!(judge(table, "", "returns", 421), Verdict::Outdated);
+    assert_eq!(judge(table, "", "returns", 379), Verdict::Outdated);
+}
