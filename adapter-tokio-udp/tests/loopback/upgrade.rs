@@ -16,8 +16,9 @@ use super::support::{Cluster, any_port, id, options, start};
 const SHARED: Scope = Scope::Shared;
 const CLUSTER_ID: u64 = 0x0123_4567_89ab_cdef;
 const DAY: Duration = Duration::from_secs(86_400);
-/// The Unix time at which the files are restored: six hours after `0.1.5.saved` was written.
-const RESTORE_TIME_MS: u64 = 1_798_944_200_957 + 6 * 3_600_000;
+const DOWNTIME_MS: u64 = 6 * 3_600_000;
+/// The Unix time at which each file was written. Files from 0.1.4 do not record it, so no downtime is deducted.
+const WRITTEN_AT_MS: [(&str, u64); 2] = [("0.1.5.saved", 1_798_944_200_957), ("0.1.6.saved", 1_799_063_134_637)];
 
 fn folder() -> PathBuf {
     [env!("CARGO_MANIFEST_DIR"), "tests", "upgrade"].iter().collect()
@@ -38,9 +39,10 @@ async fn a_released_file_has_its_cluster_keys_deadlines_and_deletions() {
         let node = bind(any_port(), options("a", 2)).await.unwrap();
         let handle = node.handle();
         let saved = fs::read(&file).unwrap();
+        let written_at = WRITTEN_AT_MS.iter().find(|(name, _)| file.ends_with(name)).map(|(_, ms)| *ms);
         // `Handle::restore` uses the system clock, by which the saved TTLs have already elapsed.
         handle.with(|node, now| {
-            node.handle_wall_clock(now, RESTORE_TIME_MS);
+            node.handle_wall_clock(now, written_at.unwrap_or(WRITTEN_AT_MS[0].1) + DOWNTIME_MS);
             restore_node(node, now, &saved).unwrap();
         });
 
@@ -49,8 +51,7 @@ async fn a_released_file_has_its_cluster_keys_deadlines_and_deletions() {
         assert_eq!(handle.get(SHARED, b"text").unwrap().0, "grüße".as_bytes());
         assert_eq!(handle.get(SHARED, b"session").unwrap().0, b"v");
         assert_eq!(handle.get(Scope::Own(id("a")), b"port").unwrap().0, b"80");
-        // Files from 0.1.4 do not record when they were written, so no downtime is deducted.
-        let max_ttl = if file.ends_with("0.1.5.saved") { DAY * 3 / 4 } else { DAY };
+        let max_ttl = if written_at.is_some() { DAY * 3 / 4 } else { DAY };
         for key in ["session", "quota"] {
             let left = handle.inspect(|node, _| node.kv().expires_in(SHARED, key.as_bytes()));
             assert!(left.is_some_and(|left| left > max_ttl - DAY / 24 && left <= max_ttl), "{key}: {left:?}");
