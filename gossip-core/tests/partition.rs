@@ -97,3 +97,29 @@ fn members_that_stay_suspected_for_long_do_no_harm() {
     cluster.run(40);
     assert!((1..=20).all(|at| cluster.nodes[&at].members().live() == 20));
 }
+
+/// Two of six members crash, `returning` restarts, and a third member crashes. Member 6 crashed long before.
+fn crash_three_around_a_restart(returning: u64) -> Cluster {
+    let mut cluster = Cluster::joined(6, &Config::lan());
+    cluster.crash(6);
+    cluster.run(90);
+    cluster.crash(3);
+    cluster.crash(4);
+    cluster.run(15);
+    cluster.start(returning, 2, Config::lan());
+    cluster.with(returning, |node, now| node.join(now, 1)).unwrap();
+    cluster.run(5);
+    cluster.crash(5);
+    cluster.run(20);
+    cluster
+}
+
+#[test]
+fn a_member_that_returns_after_a_long_outage_does_not_hide_a_partition() {
+    assert_eq!(told(&crash_three_around_a_restart(6), 1), [(3, 6, false)]);
+}
+
+#[test]
+fn a_member_that_has_returned_does_not_count_towards_a_partition() {
+    assert_eq!(told(&crash_three_around_a_restart(3), 1), []);
+}

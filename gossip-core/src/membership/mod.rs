@@ -117,8 +117,8 @@ pub(crate) struct Membership<P> {
     false_verdicts: FalseVerdicts,
     /// When this node last received a membership message from the address of a known member.
     last_heard_at: Instant,
-    /// The times at which live members were marked down, within the last minute.
-    recent_failures: VecDeque<Instant>,
+    /// The live members that were marked down within the last minute and have not returned, oldest failure first.
+    recent_failures: VecDeque<(Instant, MemberIndex)>,
     partition: Partition,
     /// Detects two running nodes that use the same id.
     namesakes: Namesakes<P>,

@@ -125,7 +125,7 @@ impl Partition {
 impl<P: Peer> Membership<P> {
     /// Starts monitoring for a partition if enough members have failed, or if this node receives no packets.
     pub(in crate::membership) fn suspect_partition(&mut self, cx: &Cx<'_, P>) {
-        while self.recent_failures.front().is_some_and(|at| cx.now.since(*at) > RECENT_FAILURE_WINDOW) {
+        while self.recent_failures.front().is_some_and(|(at, _)| cx.now.since(*at) > RECENT_FAILURE_WINDOW) {
             self.recent_failures.pop_front();
         }
         let live = cx.table.live().len();

@@ -139,7 +139,7 @@ impl<P: Peer> Membership<P> {
     /// Handles a member that has become live again. `before` is its previous status.
     fn record_recovery(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, before: Status) {
         if before == Status::Down {
-            self.recent_failures.pop_back();
+            self.recent_failures.retain(|(_, failed)| *failed != index);
             self.minority.record_recovery(cx.now);
         }
         self.schedule.add_member(cx.rng, index, cx.table.live().len());
@@ -265,7 +265,7 @@ impl<P: Peer> Membership<P> {
         self.record_verdict(cx, index, claim);
         self.changed(cx, index, &record, Some(change_to(status)));
         if status == Status::Down {
-            self.recent_failures.push_back(cx.now);
+            self.recent_failures.push_back((cx.now, index));
             self.suspect_partition(cx);
         }
     }

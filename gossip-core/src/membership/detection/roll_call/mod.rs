@@ -44,7 +44,7 @@ impl<P: Peer> Membership<P> {
         let old_checks = self.checks.iter().filter(|check| check.opened_at > ended_at && check.age(cx.now) >= min_age);
         let silent =
             old_checks.filter(|check| check.stage != Stage::Direct && !self.is_slow_but_alive(cx, check.index)).count();
-        let failed = self.recent_failures.iter().rev().take_while(|at| **at > ended_at).count();
+        let failed = self.recent_failures.iter().rev().take_while(|(at, _)| *at > ended_at).count();
 
         let have_many_failed = failed >= MIN_SILENT && failed * MIN_FAILED_DIVISOR >= cx.table.live().len() + failed;
         if silent >= MIN_SILENT || have_many_failed {
