@@ -131,3 +131,46 @@ fn an_idle_cluster_sends_nothing_for_it_and_a_busy_one_little() {
     let busy = run(true);
     assert!(run(false) == 0.0 && busy > 1.0 && busy <= 10.0, "{busy} B/s");
 }
+
+/// Joins two members that have each written 12 keys, and can each store 16.
+fn merge_full_stores() -> Cluster {
+    let mut config = Config::lan();
+    config.kv.max_entries = 16;
+    let mut cluster = Cluster::empty();
+    for at in [1, 2] {
+        cluster.start(at, 1, config.clone());
+        for number in 0..12 {
+            cluster.with(at, |node, now| node.kv_mut(now).set(Scope::Shared, &[at as u8, number], b"v")).unwrap();
+        }
+    }
+    cluster.with(2, |node, now| node.join(now, 1)).unwrap();
+    cluster.run(15);
+    cluster
+}
+
+#[test]
+fn members_that_reject_equally_many_keys_are_both_lagging() {
+    let cluster = merge_full_stores();
+    for (at, node) in &cluster.nodes {
+        assert_eq!(node.monitor().holding(), (0, 2), "at {at}");
+        assert_eq!(node.monitor().lag(id(*at)).unwrap().writes, 8, "at {at}");
+        assert!(node.monitor().staleness() > Duration::from_secs(10), "at {at}");
+        assert_eq!(has_diverged(&cluster, *at), Some(true), "at {at}");
+    }
+}
+
+#[test]
+fn lag_from_rejected_keys_ends_when_they_are_deleted() {
+    let mut cluster = merge_full_stores();
+    for at in [1, 2] {
+        for number in 4..12 {
+            cluster.with(at, |node, now| node.kv_mut(now).delete(Scope::Shared, &[at as u8, number])).unwrap();
+        }
+    }
+    cluster.until(600, "equal replicas", Cluster::is_same);
+    cluster.run(5);
+    for (at, node) in &cluster.nodes {
+        assert_eq!(node.monitor().holding(), (2, 2), "at {at}");
+        assert_eq!(has_diverged(&cluster, *at), Some(false), "at {at}");
+    }
+}

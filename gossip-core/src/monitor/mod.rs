@@ -2,7 +2,8 @@
 //!
 //! While there is write activity, probes carry the number of writes that their sender has seen. A member is lagging if
 //! its count is still lower than a count that another member reported one probe interval earlier. A lagging member
-//! reports its own lag, and the other members gossip the report.
+//! reports its own lag, and the other members gossip the report. A member that has rejected writes is also lagging,
+//! whatever its count, because other members may have rejected equally many.
 //!
 //! An unresponsive member cannot report, so the members that detect its failure report on its behalf. They assume that
 //! it is missing all writes since shortly before it went silent. Without writes or reports, monitoring sends nothing.
@@ -52,6 +53,8 @@ pub(crate) struct MonitorState {
     active_until: Instant,
     /// Other members' write counts that are higher than this node's, in ascending order, each with its arrival time.
     ahead: VecDeque<(Instant, u64)>,
+    /// Since when this node has been missing writes that it rejected, and their number as of the last check.
+    refused: Option<(Instant, u64)>,
     /// When this node was last known to be up to date with another member.
     up_to_date_at: Instant,
     /// The members that are suspected or down, as of the member table's `revision`.
@@ -89,6 +92,7 @@ impl MonitorState {
             checked: now,
             active_until: now,
             ahead: VecDeque::new(),
+            refused: None,
             up_to_date_at: now,
             silent: BTreeMap::new(),
             revision: 0,
@@ -114,6 +118,12 @@ impl MonitorState {
                 self.ahead.pop_front();
             }
         }
+    }
+
+    fn count_refused<P: Peer>(&mut self, now: Instant, kv: &KvState<P>) {
+        let since = self.refused.map_or(now, |(since, _)| since);
+        let writes = kv.refused_writes();
+        self.refused = (writes > 0).then_some((since, writes));
     }
 
     fn wake<P: Peer>(&mut self, cx: &Cx<'_, P>) {
@@ -142,7 +152,9 @@ impl MonitorState {
         };
         self.count(cx, kv);
         if progress.seen <= self.seen.1 {
-            self.up_to_date_at = cx.now;
+            if self.refused.is_none() {
+                self.up_to_date_at = cx.now;
+            }
         } else if self.ahead.back().is_none_or(|(_, seen)| *seen < progress.seen) {
             if self.ahead.len() == MAX_AHEAD {
                 self.ahead.pop_back();
@@ -194,6 +206,7 @@ impl MonitorState {
         if is_due {
             let silent_before = self.silent.len();
             self.count(cx, kv);
+            self.count_refused(cx.now, kv);
             self.check_silent(cx);
             self.former.rotate_left(1);
             self.former[DETECTION_CHECKS - 1] = self.seen.1;
@@ -280,8 +293,10 @@ impl MonitorState {
 
     /// Returns this node's lag, if it has been lagging for at least one probe interval.
     fn own_lag(&self, now: Instant, interval: Duration) -> Option<Lag> {
-        let ((since, _), (_, most)) = (self.ahead.front()?, self.ahead.back()?);
-        let lag = Lag { writes: most.saturating_sub(self.seen.1), bytes: 0, time: now.since(*since) };
+        let ends = self.ahead.front().zip(self.ahead.back());
+        let behind = ends.map(|((since, _), (_, most))| (*since, most.saturating_sub(self.seen.1)));
+        let (since, writes) = behind.into_iter().chain(self.refused).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))?;
+        let lag = Lag { writes, bytes: 0, time: now.since(since) };
         (lag.time >= interval).then_some(lag)
     }
 

@@ -69,6 +69,13 @@ impl<P: Peer> KvState<P> {
         self.partial.rejected.iter().any(|range| !self.unseen(*range).is_empty())
     }
 
+    /// Counts the writes that this node has rejected and is still missing. This is a lower bound if it has rejected
+    /// writes from more than `MAX_WRITERS` writers.
+    pub(crate) fn refused_writes(&self) -> u64 {
+        let gaps = self.partial.rejected.iter().flat_map(|range| self.unseen(*range));
+        gaps.fold(0, |count, (first, last)| count.saturating_add(last - first).saturating_add(1))
+    }
+
     /// Records that a write was rejected because it exceeds a limit.
     pub(in crate::kv) fn record_rejection(&mut self, now: Instant, Dot { writer, counter }: Dot<Identity>) {
         let partial = &mut self.partial;
