@@ -102,3 +102,23 @@ fn what_makes_no_sense_is_refused() {
     }
     assert_eq!(agent.ask(&["list"])["entries"], json!([]));
 }
+
+#[test]
+fn waiting_for_a_majority_succeeds_with_a_warning_in_a_minority() {
+    let site = Site::with_failure_detection();
+    let a = site.start("a", &[]);
+    let write = |wait| a.run(&["set", "k", "v", "--wait", wait]).ok().stderr;
+    assert_eq!(write("majority"), "");
+
+    let peers = ["b", "c"].map(|name| site.start(name, &["--join", a.addr()]));
+    a.wait_for_alive(&["a", "b", "c"]);
+    drop(peers);
+    for name in ["b", "c"] {
+        a.poll("the failure", |agent| agent.status_of(name).filter(|status| status == "down"));
+    }
+    for wait in ["majority", "all"] {
+        let warning = write(wait);
+        assert!(warning.starts_with("warning: ") && warning.contains("--wait N"), "{warning}");
+    }
+    assert_eq!(a.run(&["set", "k", "v"]).ok().stderr, "");
+}

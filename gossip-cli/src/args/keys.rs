@@ -204,7 +204,8 @@ pub(crate) struct HowArgs {
 /// Options to wait for acknowledgements of other members.
 #[derive(Args, Debug)]
 pub(crate) struct WaitArgs {
-    /// Wait until N other members, all of them, or a majority of the live members (counting this one) have the write
+    /// Wait until N other members, all of them, or a majority of the live members (counting this one) have the
+    /// write. Prefer N, because `all` and `majority` also succeed on the smaller side of a partition
     #[arg(long, value_name = "N|all|majority", group = "waits", value_parser = quorum)]
     pub(crate) wait: Option<String>,
     /// Maximum time to wait, such as 500ms or 5s, up to 60s. Default: 10s

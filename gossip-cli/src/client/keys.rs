@@ -17,9 +17,10 @@ pub(super) async fn set(client: &Client, args: SetArgs, json: bool) -> Result<()
     let mut write = SetKey { if_absent: args.if_absent, if_version: args.if_version, ..set_key(&args.key, &args.how) };
     if args.kind.is_none() && args.field.is_empty() {
         (write.value, write.value_hex) = text_or_hex(value);
-        return written(&client.call(&write).await?, json);
+        return written(client, &client.call(&write).await?, &args.how.wait, json).await;
     }
-    written(&client.call(&change_key(write, Some(typed::read(args.kind, value)?), &args.field)).await?, json)
+    let change = change_key(write, Some(typed::read(args.kind, value)?), &args.field);
+    written(client, &client.call(&change).await?, &args.how.wait, json).await
 }
 
 pub(super) async fn get(client: &Client, args: GetArgs, json: bool) -> Result<(), Failure> {
@@ -57,17 +58,18 @@ pub(super) async fn resolve(client: &Client, args: ResolveArgs, json: bool) -> R
     } else {
         write.pick = args.pick;
     }
-    written(&client.call(&write).await?, json)
+    written(client, &client.call(&write).await?, &args.how.wait, json).await
 }
 
 pub(super) async fn delete(client: &Client, args: DeleteArgs, json: bool) -> Result<(), Failure> {
-    let DeleteArgs { key, field, if_version, own, expires, wait, .. } = args;
-    let (wait, timeout_ms) = (wait.wait, wait.timeout.map(millis));
+    let DeleteArgs { key, field, if_version, own, expires, wait: wait_args, .. } = args;
+    let (wait, timeout_ms) = (wait_args.wait.clone(), wait_args.timeout.map(millis));
     if field.is_empty() {
-        return written(&client.call(&DeleteKey { key, own, if_version, wait, timeout_ms }).await?, json);
+        let delete = DeleteKey { key, own, if_version, wait, timeout_ms };
+        return written(client, &client.call(&delete).await?, &wait_args, json).await;
     }
     let write = SetKey { key, own, expires_ms: expires.map(millis), if_version, wait, timeout_ms, ..SetKey::default() };
-    written(&client.call(&change_key(write, None, &field)).await?, json)
+    written(client, &client.call(&change_key(write, None, &field)).await?, &wait_args, json).await
 }
 
 pub(super) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<(), Failure> {

@@ -5,6 +5,7 @@ use gossip_api::current::{
     BytesByProtocol, Condition, Convergence, GetAccess, GetInfo, GetKeyring, GetStatus, Health, Lag, LimitUsage,
     MemberCounts,
 };
+use gossip_member::Kind;
 use serde_json::Value;
 
 use super::http::Client;
@@ -23,8 +24,17 @@ pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
 
 /// Whether the agent has refused keys, and still lacks them.
 pub(super) async fn has_partial_view(client: &Client) -> bool {
-    let kind = gossip_member::Kind::PartialView.name();
-    client.call(&GetStatus).await.is_ok_and(|health| health.problems.iter().any(|problem| problem.kind == kind))
+    has_problem(client, &[Kind::PartialView]).await
+}
+
+/// Whether the agent can reach fewer than half of the members, or none of the others.
+pub(super) async fn is_cut_off(client: &Client) -> bool {
+    has_problem(client, &[Kind::Minority, Kind::Isolated]).await
+}
+
+async fn has_problem(client: &Client, kinds: &[Kind]) -> bool {
+    let Ok(health) = client.call(&GetStatus).await else { return false };
+    health.problems.iter().any(|problem| kinds.iter().any(|kind| problem.kind == kind.name()))
 }
 
 fn lines(health: &Health) -> Vec<String> {

@@ -2,8 +2,10 @@
 
 use gossip_api::current::{Acks, ChangeKey, SetKey, Written, millis};
 
+use super::http::Client;
 use super::reply::Reply;
-use crate::args::HowArgs;
+use super::status;
+use crate::args::{HowArgs, WaitArgs};
 use crate::change::Change;
 use crate::exit::Failure;
 use crate::output;
@@ -22,9 +24,27 @@ pub(super) fn change_key(write: SetKey, change: Option<Change>, field: &[String]
 }
 
 /// Prints the version of a write, and its acknowledgements if the command waited for them.
-pub(super) fn written(answer: &Reply<Written>, json: bool) -> Result<(), Failure> {
+pub(super) async fn written(
+    client: &Client,
+    answer: &Reply<Written>,
+    wait: &WaitArgs,
+    json: bool,
+) -> Result<(), Failure> {
     answer.show(json, |written| output::line(&written.version))?;
-    acknowledged(answer, json)
+    acknowledged(answer, json)?;
+    warn_in_minority(client, wait).await;
+    Ok(())
+}
+
+/// Warns if a successful wait for `majority` or `all` counted only the members on the smaller side of a partition.
+pub(super) async fn warn_in_minority(client: &Client, wait: &WaitArgs) {
+    let Some(quorum @ ("majority" | "all")) = wait.wait.as_deref() else { return };
+    if status::is_cut_off(client).await {
+        output::warn(&format!(
+            "this agent cannot reach a majority of the cluster, and --wait {quorum} counts only live members; \
+             use --wait N to require N acknowledgements"
+        ));
+    }
 }
 
 /// Prints the acknowledgements of a write, if the command waited for them. Fails if there are too few.
