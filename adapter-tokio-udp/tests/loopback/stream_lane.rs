@@ -70,6 +70,24 @@ async fn a_member_far_behind_catches_up_by_frames_and_the_connection_is_used_aga
 }
 
 #[tokio::test]
+async fn endless_timeouts_keep_the_connection_open() {
+    let endless = |name| {
+        let mut options = options(name, 1);
+        options.stream.dial_timeout = Duration::MAX;
+        options.stream.handshake_timeout = Duration::MAX;
+        options.stream.frame_timeout = Duration::MAX;
+        options.stream.write_timeout = Duration::MAX;
+        options.stream.idle_timeout = Duration::MAX;
+        options
+    };
+    let full = with_keys(endless("a"), 1000, any_port()).await;
+    let empty = bind(any_port(), endless("b")).await.unwrap();
+    join(&empty, &full).await;
+    until_keys(&empty, 1000).await;
+    assert!(empty.handle().stats().frames_received > 0 && empty.handle().transport().connections > 0);
+}
+
+#[tokio::test]
 async fn a_node_without_a_stream_lane_opens_no_port_and_catches_up_by_datagrams() {
     let keys = sized(200, 500);
     let full = with_keys(options("a", 1), keys, any_port()).await;

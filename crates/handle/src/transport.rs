@@ -88,7 +88,8 @@ counters! {
         refused_full: "too_many",
         /// Connections refused because the maximum number was open to the same IP address.
         refused_host: "too_many_of_host",
-        /// Connections refused because no live member is known at the address.
+        /// Connections refused because no live member is known at the address. On libp2p, the substreams and packets
+        /// refused because their peer is not admitted.
         refused_stranger: "no_member",
     }
     "connections_closed_total", "Connections of the stream lane that this member closed, by reason." {

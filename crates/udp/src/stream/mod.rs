@@ -106,7 +106,7 @@ impl Streams {
     ) -> (Self, TaskHandle) {
         let (inbound, received) = async_channel::bounded(MAX_RECEIVED);
         let (dials, requests) = async_channel::bounded(setup.options.max_dialed.max(1));
-        let links = Arc::new(Links::new(setup.options, counters));
+        let links = Arc::new(Links::new(setup.options.clamped(), counters));
         let lane = Lane {
             runtime: runtime.clone(),
             links: Arc::clone(&links),

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use gossip_handle::clamp_timeout;
+
 /// Timeouts and limits of a node's TCP connections. Start from the default and change fields as needed.
 ///
-/// `transport.stream` in the node's configuration enables the stream lane and sets the maximum length of frames.
+/// `transport.stream` in the node's configuration enables the stream lane and sets the maximum length of frames. To
+/// disable a timeout, set it to `Duration::MAX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StreamOptions {
@@ -40,6 +43,20 @@ pub struct StreamOptions {
     pub queue_bytes_per_peer: usize,
     /// Maximum number of bytes queued for all peers. At the limit, new frames are dropped. Defaults to 16 MiB.
     pub queue_bytes: usize,
+}
+
+impl StreamOptions {
+    /// Returns the options with timeouts that can be added to an `Instant`.
+    pub(super) fn clamped(self) -> Self {
+        Self {
+            dial_timeout: clamp_timeout(self.dial_timeout),
+            handshake_timeout: clamp_timeout(self.handshake_timeout),
+            frame_timeout: clamp_timeout(self.frame_timeout),
+            write_timeout: clamp_timeout(self.write_timeout),
+            idle_timeout: clamp_timeout(self.idle_timeout),
+            ..self
+        }
+    }
 }
 
 impl Default for StreamOptions {
