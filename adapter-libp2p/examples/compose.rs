@@ -4,15 +4,19 @@
 //! ```text
 //! compose                             # prints the addresses where it listens
 //! compose /ip4/127.0.0.1/tcp/PORT
+//! compose --private [CONTACT...]      # a private cluster in a public swarm
 //! ```
 //!
 //! Members found by gossip become Kademlia peers once identify reports that they speak it. Gossip can dial the peers
 //! that Kademlia knows.
+//!
+//! With `--private`, Kademlia stays open to everyone, but gossip admits only the peers that you list. Type `allow ID` or
+//! `deny ID` in each member's terminal, with the PeerId that another one has printed.
 
 use std::error::Error;
 
 use futures_util::StreamExt as _;
-use gossip_adapter_libp2p::{Behaviour, Config, Event};
+use gossip_adapter_libp2p::{Admission, Behaviour, Config, Event};
 use libp2p::identity::Keypair;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{PeerId, SwarmBuilder, identify, kad, noise, tcp, yamux};
@@ -25,18 +29,39 @@ struct Composed {
 }
 
 impl Composed {
-    fn new(key: &Keypair) -> Result<Self, Box<dyn Error + Send + Sync>> {
+    fn new(key: &Keypair, admission: Admission) -> Result<Self, Box<dyn Error + Send + Sync>> {
         let me = PeerId::from(key.public());
+        let mut config = Config::new(gossip_core::Config::lan());
+        config.admission = admission;
         Ok(Self {
-            gossip: Behaviour::new(me, Config::new(gossip_core::Config::lan()))?,
+            gossip: Behaviour::new(me, config)?,
             kad: kad::Behaviour::new(me, kad::store::MemoryStore::new(me)),
             identify: identify::Behaviour::new(identify::Config::new("/compose/1".into(), key.public())),
         })
     }
 }
 
+/// Applies the commands on standard input. The list can be changed from any thread.
+fn read_commands(admission: &Admission) {
+    for line in std::io::stdin().lines().map_while(Result::ok) {
+        match line.split_once(' ').map(|(command, peer)| (command, peer.trim().parse())) {
+            Some(("allow", Ok(peer))) => admission.allow(peer),
+            Some(("deny", Ok(peer))) => admission.deny(peer),
+            _ => eprintln!("expected `allow ID` or `deny ID`"),
+        }
+    }
+}
+
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
+    let mut args = std::env::args().skip(1).peekable();
+    let admission = Admission::default();
+    if args.next_if_eq("--private").is_some() {
+        admission.allow_only([]);
+        let admission = admission.clone();
+        std::thread::spawn(move || read_commands(&admission));
+    }
+
     let builder = SwarmBuilder::with_new_identity().with_tokio().with_tcp(
         tcp::Config::default().nodelay(true),
         noise::Config::new,
@@ -44,12 +69,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
     )?;
     #[cfg(feature = "all-protocols")]
     let builder = builder.with_quic();
-    let mut swarm = builder.with_behaviour(Composed::new)?.build();
+    let mut swarm = builder.with_behaviour(|key| Composed::new(key, admission))?.build();
+    println!("PeerId: {}", swarm.local_peer_id());
     swarm.behaviour_mut().kad.set_mode(Some(kad::Mode::Server));
     swarm.listen_on("/ip4/0.0.0.0/tcp/0".parse()?)?;
     #[cfg(feature = "all-protocols")]
     swarm.listen_on("/ip4/0.0.0.0/udp/0/quic-v1".parse()?)?;
-    for contact in std::env::args().skip(1) {
+    for contact in args {
         swarm.behaviour_mut().gossip.join(contact.parse()?)?;
     }
     loop {

@@ -8,7 +8,7 @@ use libp2p_identity::PeerId;
 
 use crate::hints::without_peer;
 
-/// Maximum number of addresses of one peer.
+/// Default for the maximum number of addresses of one peer.
 const MAX_ADDRESSES: usize = 8;
 /// Maximum length of an address, in bytes. Other behaviours forward whatever a peer claims.
 const MAX_LEN: usize = 1024;
@@ -17,11 +17,16 @@ pub(crate) struct AddressBook {
     /// Most recently added or confirmed first.
     entries: VecDeque<(PeerId, Multiaddr)>,
     capacity: usize,
+    max_per_peer: usize,
 }
 
 impl AddressBook {
     pub(crate) fn new(capacity: usize) -> Self {
-        Self { entries: VecDeque::new(), capacity }
+        Self { entries: VecDeque::new(), capacity, max_per_peer: MAX_ADDRESSES }
+    }
+
+    pub(crate) fn with_max_per_peer(self, max_per_peer: usize) -> Self {
+        Self { max_per_peer, ..self }
     }
 
     /// Adds an address, evicting the oldest one if the book is full. Returns whether the address is new.
@@ -32,7 +37,7 @@ impl AddressBook {
         }
         let is_new = !self.remove(peer, &address);
         self.entries.push_front((peer, address));
-        let excess = self.entries.iter().enumerate().filter(|(_, (known, _))| *known == peer).nth(MAX_ADDRESSES);
+        let excess = self.entries.iter().enumerate().filter(|(_, (known, _))| *known == peer).nth(self.max_per_peer);
         self.entries.remove(excess.map_or(self.capacity, |(place, _)| place));
         is_new
     }
@@ -42,6 +47,10 @@ impl AddressBook {
         let entry = (peer, without_peer(address, peer));
         let place = self.entries.iter().position(|known| *known == entry);
         place.and_then(|place| self.entries.remove(place)).is_some()
+    }
+
+    pub(crate) fn remove_peer(&mut self, peer: PeerId) {
+        self.entries.retain(|(known, _)| *known != peer);
     }
 
     /// Removes an address from all peers but one.

@@ -1,6 +1,7 @@
 //! Resolves contact addresses to peers by dialling them. The core decides when to resolve a contact and when to join.
 
 use std::collections::{HashMap, VecDeque};
+use std::error::Error as _;
 use std::time::Instant;
 
 use gossip_core::CommandError;
@@ -12,6 +13,7 @@ use libp2p_swarm::dial_opts::DialOpts;
 use libp2p_swarm::{ConnectionId, DialError, DialFailure};
 
 use crate::addresses::AddressBook;
+use crate::admission::Admission;
 use crate::event::Event;
 use crate::limits;
 use crate::links::Links;
@@ -24,6 +26,8 @@ const MAX_ADDRESSES: usize = 256;
 /// Number of consecutive dials that must reach this node before a DNS name is considered its own. With round-robin DNS,
 /// each dial may reach a different member.
 const OWN_NAME_DIALS: u8 = 16;
+/// Number of times that a lookup is retried while the swarm has no slot for another pending dial.
+const MAX_DENIALS: u8 = 40;
 
 /// The peer at an address, or none if that is this node.
 pub(crate) type Found = Result<Option<Libp2pPeer>, String>;
@@ -39,17 +43,20 @@ pub(crate) enum Requester {
 struct Lookup {
     address: Multiaddr,
     requesters: Vec<Requester>,
-    dials: u8,
+    /// Number of dials that have reached this node.
+    own_dials: u8,
+    denials: u8,
 }
 
 impl Lookup {
     fn new(address: Multiaddr, requester: Requester) -> Self {
-        Self { address, requesters: vec![requester], dials: 0 }
+        Self { address, requesters: vec![requester], own_dials: 0, denials: 0 }
     }
 }
 
 pub(crate) struct Contacts {
     handle: Handle<Libp2pPeer>,
+    admission: Admission,
     /// A separate address book, so that addresses discovered by the swarm cannot evict these.
     pub(crate) addresses: AddressBook,
     /// Lookups in progress, keyed by the connection that will identify the peer.
@@ -60,9 +67,9 @@ pub(crate) struct Contacts {
 }
 
 impl Contacts {
-    pub(crate) fn new(handle: Handle<Libp2pPeer>) -> Self {
+    pub(crate) fn new(handle: Handle<Libp2pPeer>, admission: Admission) -> Self {
         let addresses = AddressBook::new(MAX_ADDRESSES);
-        Self { handle, addresses, lookups: HashMap::new(), joined: VecDeque::new(), events: VecDeque::new() }
+        Self { handle, admission, addresses, lookups: HashMap::new(), joined: VecDeque::new(), events: VecDeque::new() }
     }
 
     pub(crate) fn join(&mut self, links: &mut Links, address: Multiaddr) -> Result<(), CommandError> {
@@ -123,7 +130,8 @@ impl Contacts {
         let is_repeated = matches!(requester, Requester::Caller(_)) && !is_dns_name(&address);
         let present =
             self.addresses.peer_at(&address).filter(|peer| is_repeated && (*peer).try_into().is_ok_and(is_present));
-        if let Some(peer) = named_peer(&address).filter(|_| address.iter().count() == 1).or(present) {
+        let needs_no_dial = |peer: &PeerId| address.iter().count() == 1 || !self.admission.allows(*peer);
+        if let Some(peer) = named_peer(&address).filter(needs_no_dial).or(present) {
             self.finish(links, Lookup::new(address, requester), &self.identify(peer));
         } else if let Some(running) = self.lookups.values_mut().find(|lookup| lookup.address == address) {
             running.requesters.push(requester);
@@ -132,10 +140,9 @@ impl Contacts {
         }
     }
 
-    fn dial(&mut self, links: &mut Links, mut lookup: Lookup) {
+    fn dial(&mut self, links: &mut Links, lookup: Lookup) {
         // The address may be this node's own, which cannot be dialled from the listening port.
         let opts = DialOpts::unknown_peer_id().address(lookup.address.clone()).allocate_new_port().build();
-        lookup.dials += 1;
         self.lookups.insert(opts.connection_id(), lookup);
         links.dial(opts);
     }
@@ -151,21 +158,35 @@ impl Contacts {
         }
     }
 
-    pub(crate) fn handle_connected(&mut self, links: &mut Links, connection: ConnectionId, peer: PeerId) {
+    pub(crate) fn handle_connected(&mut self, links: &mut Links, connection: ConnectionId, peer: Libp2pPeer) {
         if let Some(lookup) = self.lookups.remove(&connection) {
-            self.finish(links, lookup, &self.identify(peer));
+            links.close_if_spare(peer, connection);
+            self.finish(links, lookup, &self.identify(peer.into()));
         }
     }
 
     pub(crate) fn handle_dial_failure(&mut self, links: &mut Links, failure: DialFailure<'_>) {
-        let Some(lookup) = self.lookups.remove(&failure.connection_id) else { return };
+        let Some(mut lookup) = self.lookups.remove(&failure.connection_id) else { return };
         let is_alone = self.handle.inspect(|node, _| node.members().live() == 1);
-        let may_reach_another = is_alone && is_dns_name(&lookup.address) && lookup.dials < OWN_NAME_DIALS;
+        let may_reach_another = is_alone && is_dns_name(&lookup.address) && lookup.own_dials + 1 < OWN_NAME_DIALS;
         let found = match (failure.error, failure.peer_id) {
-            (DialError::LocalPeerId { .. }, _) if may_reach_another => return self.dial(links, lookup),
+            (DialError::LocalPeerId { .. }, _) if may_reach_another => {
+                lookup.own_dials += 1;
+                return self.dial(links, lookup);
+            }
             // The swarm removes its own listen addresses from a dial.
             (DialError::LocalPeerId { .. } | DialError::NoAddresses, _) => Ok(None),
             (DialError::Denied { cause }, Some(peer)) if limits::is_limit_error(cause) => self.identify(peer),
+            (DialError::Denied { cause }, None)
+                if limits::pending_dial_limit(cause).is_some() && lookup.denials < MAX_DENIALS =>
+            {
+                lookup.denials += 1;
+                return self.dial(links, lookup);
+            }
+            // The error's own text does not name the cause.
+            (DialError::Denied { cause }, _) => {
+                Err(format!("the swarm denied the connection: {}", cause.source().unwrap_or(cause)))
+            }
             (error, _) => Err(error.to_string()),
         };
         self.finish(links, lookup, &found);
@@ -173,7 +194,13 @@ impl Contacts {
 
     fn identify(&self, peer: PeerId) -> Found {
         let peer = Libp2pPeer::try_from(peer).map_err(|_| "its PeerId is not derived from a key")?;
-        Ok((peer.node_id() != self.handle.id()).then_some(peer))
+        if peer.node_id() == self.handle.id() {
+            Ok(None)
+        } else if self.admission.admits(&peer) {
+            Ok(Some(peer))
+        } else {
+            Err(format!("its peer {peer} is not admitted: call Admission::allow if it belongs to this cluster"))
+        }
     }
 
     fn finish(&mut self, links: &mut Links, lookup: Lookup, found: &Found) {

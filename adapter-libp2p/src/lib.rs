@@ -19,7 +19,7 @@
 //!
 //! | Topic | Items |
 //! |---|---|
-//! | The swarm | [`Event`], [`Error`], [`Libp2pPeer`], [`PROTOCOL_NAME`], [`ExtraConfig`] |
+//! | The swarm | [`Event`], [`Error`], [`Admission`], [`PeerIds`], [`Libp2pPeer`], [`PROTOCOL_NAME`], [`ExtraConfig`] |
 //! | Joining and stopping | [`JoinFailure`], [`ContactTrouble`], [`ContactFault`], [`Unconfirmed`], [`CloseReason`] |
 //! | Members | [`NodeId`], [`MemberWatch`], [`MemberUpdate`], [`LiveMember`], [`MemberInfo`], [`MemberChange`], [`Status`] |
 //! | Keys | [`Scope`], [`KeyWatch`], [`KeyUpdate`], [`KeyEntry`], [`Awaited`] |
@@ -29,6 +29,7 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod addresses;
+mod admission;
 mod behaviour;
 mod config;
 mod contacts;
@@ -41,9 +42,11 @@ mod listeners;
 mod outbox;
 mod packets;
 mod peer;
+mod peer_ids;
 mod protocol;
 mod weights;
 
+pub use admission::Admission;
 pub use behaviour::Behaviour;
 pub use config::{Config, Error, PROTOCOL_NAME};
 pub use event::Event;
@@ -58,3 +61,4 @@ pub use gossip_handle::{
     Metrics, PortError, SendFailure, Sending, Topic, TransportStats,
 };
 pub use peer::Libp2pPeer;
+pub use peer_ids::PeerIds;

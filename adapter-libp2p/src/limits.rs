@@ -28,3 +28,9 @@ pub(crate) fn swarm_limit(cause: &ConnectionDenied) -> Option<usize> {
     let text = exceeded.to_string();
     (text.contains("established") && !text.contains("per peer")).then_some(exceeded.limit() as usize)
 }
+
+/// Returns the `connection_limits` limit of pending dials, if that is what denied a dial.
+pub(crate) fn pending_dial_limit(cause: &ConnectionDenied) -> Option<usize> {
+    let exceeded = cause.downcast_ref::<Exceeded>()?;
+    exceeded.to_string().contains("pending outgoing").then_some(exceeded.limit() as usize)
+}

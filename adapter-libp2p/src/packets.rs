@@ -3,20 +3,23 @@
 use std::time::Instant;
 
 use gossip_core::{Lane, Transmit};
-use gossip_handle::{TransportCounters, Turn};
+use gossip_handle::Turn;
 
-use crate::handler::Received;
+use crate::handler::{Received, Settings};
 use crate::links::Links;
 use crate::peer::Libp2pPeer;
 
 /// Maximum number of packets taken from the node in one turn: datagram lane, stream lane.
 const PER_TURN: [usize; 2] = [32, 8];
 
-/// Passes a packet to the node, unless its sender is not the peer of the connection.
-pub(crate) fn receive(turn: &mut Turn<'_, Libp2pPeer>, received: Received, counters: &TransportCounters) {
+/// Passes a packet to the node, if its sender is the peer of the connection, and is still admitted.
+pub(crate) fn receive(turn: &mut Turn<'_, Libp2pPeer>, received: Received, settings: &Settings) {
     let Received { from, id, lane, mut packet } = received;
+    if !settings.admits(&from) {
+        return;
+    }
     if turn.sender_of(&from, &packet).is_some_and(|sender| sender != id) {
-        counters.wrong_sender.count();
+        settings.counters.wrong_sender.count();
         return;
     }
     // The node counts the packets that it drops.

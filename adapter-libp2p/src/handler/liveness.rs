@@ -22,15 +22,22 @@ impl Liveness {
         }
     }
 
+    /// Starts a check, unless one is in progress.
+    pub(super) fn check(&mut self, now: Instant) {
+        self.unanswered_since.get_or_insert(now);
+        self.request.get_or_insert(Request::Unsent);
+    }
+
     pub(super) fn handle_received(&mut self) {
         self.unanswered_since = None;
     }
 
-    pub(super) fn poll_dead(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    /// Returns the result of a check: whether the connection works.
+    pub(super) fn poll_is_alive(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
         let Some(request) = &mut self.request else { return Poll::Pending };
         let has_timed_out = matches!(ready!(request.poll(cx)), Err(Failure::TimedOut));
         self.request = None;
         let is_silent = self.unanswered_since.take().is_some();
-        if has_timed_out && is_silent { Poll::Ready(()) } else { Poll::Pending }
+        if has_timed_out && !is_silent { Poll::Pending } else { Poll::Ready(!has_timed_out) }
     }
 }

@@ -30,6 +30,7 @@ use self::request::{Failure, Request};
 use self::sender::{Sender, SenderEvent};
 pub(crate) use self::sharing::Dialler;
 use self::sharing::Sharing;
+use crate::admission::Admission;
 use crate::outbox::Outbox;
 use crate::peer::Libp2pPeer;
 use crate::protocol::{Inbound, Protocols, Purpose, Substream};
@@ -47,6 +48,8 @@ pub enum Command {
     Close,
     /// Whether the application has protected the peer.
     Protect(bool),
+    /// Test the connection, and report whether it works.
+    Check,
 }
 
 /// Messages from a connection to the behaviour.
@@ -61,6 +64,8 @@ pub enum ToBehaviour {
     Verdict(Verdict),
     /// The peer is about to close the connection.
     Closing,
+    /// The other end has responded to a check.
+    Alive,
     /// The other end has vanished.
     Dead,
 }
@@ -79,9 +84,21 @@ pub struct Received {
 pub(crate) struct Settings {
     pub(crate) protocols: Protocols,
     pub(crate) counters: Arc<TransportCounters>,
+    pub(crate) admission: Admission,
     pub(crate) idle_timeout: Duration,
     /// The time within which a working connection delivers a reply.
     pub(crate) reply_timeout: Duration,
+}
+
+impl Settings {
+    /// Returns whether to accept a substream or a packet from a peer, and counts a refusal.
+    pub(crate) fn admits(&self, peer: &Libp2pPeer) -> bool {
+        let is_admitted = self.admission.admits(peer);
+        if !is_admitted {
+            self.counters.refused_stranger.count();
+        }
+        is_admitted
+    }
 }
 
 #[allow(unreachable_pub, reason = "part of the interface of the behaviour")]
@@ -135,12 +152,18 @@ impl Handler {
     fn poll_send(&mut self, lane: Lane, cx: &mut Context<'_>) -> Poll<Event> {
         let outbox = self.outbox.as_deref();
         let sender = &mut self.senders[lane as usize];
-        if outbox.is_some_and(|outbox| !outbox.is_empty(lane)) {
-            let now = Instant::now();
-            self.liveness.handle_sent(now, self.settings.reply_timeout);
-            if sender.is_open() {
-                self.used = Some(now);
+        match outbox.filter(|outbox| !outbox.is_empty(lane)) {
+            Some(outbox) if !self.settings.admission.admits(&self.peer) => {
+                outbox.discard(lane, &self.settings.counters);
             }
+            Some(_) => {
+                let now = Instant::now();
+                self.liveness.handle_sent(now, self.settings.reply_timeout);
+                if sender.is_open() {
+                    self.used = Some(now);
+                }
+            }
+            None => {}
         }
 
         let stops = self.initiator.stops_sending() || self.responder.as_ref().is_some_and(Responder::stops_sending);
@@ -161,7 +184,7 @@ impl Handler {
     fn poll_receive(&mut self, lane: Lane, cx: &mut Context<'_>) -> Poll<Event> {
         let Some(substream) = &mut self.inbound[lane as usize] else { return Poll::Pending };
         match ready!(Pin::new(substream).poll_next(cx)) {
-            Some(Ok(packet)) => {
+            Some(Ok(packet)) if self.settings.admits(&self.peer) => {
                 self.used = Some(Instant::now());
                 self.liveness.handle_received();
                 self.sharing.has_received = true;
@@ -172,7 +195,7 @@ impl Handler {
             Some(Err(error)) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::Other) => {
                 self.settings.counters.closed_frame_length.count();
             }
-            Some(Err(_)) | None => {}
+            Some(_) | None => {}
         }
         self.inbound[lane as usize] = None;
         Poll::Pending
@@ -283,7 +306,8 @@ impl ConnectionHandler for Handler {
             }
         }
         self.poll_idle(cx);
-        self.liveness.poll_dead(cx).map(|()| Event::NotifyBehaviour(ToBehaviour::Dead))
+        let is_alive = ready!(self.liveness.poll_is_alive(cx));
+        Poll::Ready(Event::NotifyBehaviour(if is_alive { ToBehaviour::Alive } else { ToBehaviour::Dead }))
     }
 
     fn on_behaviour_event(&mut self, command: Command) {
@@ -291,6 +315,7 @@ impl ConnectionHandler for Handler {
             Command::Send(outbox) => self.outbox = Some(outbox),
             Command::Close => self.initiator.start(&self.sharing),
             Command::Protect(is_protected) => self.sharing.is_protected = is_protected,
+            Command::Check => self.liveness.check(Instant::now()),
         }
     }
 
@@ -299,8 +324,9 @@ impl ConnectionHandler for Handler {
             // Each protocol has a single substream. A new one replaces the old one.
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol: (stream, named), .. }) => {
                 if let Purpose::Packets(lane) = named.purpose {
-                    self.inbound[lane as usize] = Some(named.reader(stream));
+                    self.inbound[lane as usize] = self.settings.admits(&self.peer).then(|| named.reader(stream));
                 } else {
+                    // Any peer gets a reply, which can protect the other protocols on its connection.
                     let timeout = self.settings.reply_timeout;
                     self.responder = Some(Responder::new(named.duplex(stream), &self.sharing, timeout));
                 }

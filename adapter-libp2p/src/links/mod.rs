@@ -1,7 +1,10 @@
 //! The packets queued for each peer, and the connection that sends them. This state machine does not read the clock.
 
+mod background;
 mod backoff;
+mod dialling;
 mod pool;
+mod routing;
 #[cfg(test)]
 mod tests;
 
@@ -13,30 +16,32 @@ use asynchronous_codec::Bytes;
 use gossip_core::Lane;
 use gossip_core::config::MembershipConfig;
 use gossip_handle::TransportCounters;
-use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
+use libp2p_core::Multiaddr;
 use libp2p_swarm::{CloseConnection, ConnectionId, NotifyHandler, ToSwarm};
 
+use self::background::BackgroundDials;
 use self::backoff::Backoff;
+pub(crate) use self::dialling::{Collision, DialFault};
 use self::pool::{Connection, Pool};
+use self::routing::Silence;
+use crate::admission::Admission;
 use crate::config::Config;
 use crate::event::Action;
 use crate::handler::{Command, Verdict};
 use crate::outbox::Outbox;
 use crate::peer::Libp2pPeer;
 
-/// Number of probe intervals for which packets stay queued while either end is at its connection limit.
-const BUSY_INTERVALS: u32 = 3;
-/// Interval between sweeps for peers that can be forgotten.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
-
 /// The peers that are connected, have queued packets, or recently failed to be dialled.
 pub(crate) struct Links {
     links: HashMap<Libp2pPeer, Link>,
     pool: Pool,
+    background: BackgroundDials,
+    admission: Admission,
     /// Peers that have queued packets but no connection or dial, longest waiting first.
     waiting: VecDeque<Libp2pPeer>,
     limits: [usize; 2],
     probe_interval: Duration,
+    probe_timeout: Duration,
     max_pause: Duration,
     counters: Arc<TransportCounters>,
     plan_at: Option<Instant>,
@@ -55,16 +60,13 @@ struct Link {
     backoff: Option<Backoff>,
     /// Whether the last dial failed without being retried.
     is_unreachable: bool,
-}
-
-/// Why a dial did not produce a connection.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum DialFault {
-    /// Another behaviour is dialling the peer.
-    Duplicate,
-    /// One of the two ends is at its connection limit.
-    Busy,
-    Unreachable,
+    /// Whether the next dial will probably fail, and may hang.
+    dials_in_background: bool,
+    /// If not empty, the only addresses for the next dial.
+    next_addresses: Vec<Multiaddr>,
+    /// Set if this end has denied a second connection before the first one has received a packet.
+    collision: Option<Collision>,
+    silence: Option<Silence>,
 }
 
 /// Why a connection has ended.
@@ -82,9 +84,12 @@ impl Links {
         Self {
             links: HashMap::new(),
             pool: Pool::new(config.max_connections, membership.probe_interval),
+            background: BackgroundDials::default(),
+            admission: config.admission.clone(),
             waiting: VecDeque::new(),
             limits: [config.max_queued_datagrams, config.max_queued_frames],
             probe_interval: membership.probe_interval,
+            probe_timeout: membership.probe_timeout,
             max_pause: membership.reconnect_interval.min(membership.join_timeout / 2),
             counters,
             plan_at: None,
@@ -96,6 +101,12 @@ impl Links {
 
     /// Queues a packet. A peer that is not connected is dialled as soon as the budget and its back-off allow.
     pub(crate) fn send(&mut self, now: Instant, to: Libp2pPeer, lane: Lane, packet: &[u8]) {
+        if !self.admission.admits(&to) {
+            return match lane {
+                Lane::Datagram => self.counters.datagrams_unsent.count(),
+                Lane::Stream => self.counters.frames_unsent.count(),
+            };
+        }
         let link = self.links.entry(to).or_insert_with(|| Link::new(self.limits));
         let dropped = link.outbox.push(lane, Bytes::copy_from_slice(packet));
         match lane {
@@ -106,21 +117,11 @@ impl Links {
             self.unreached.push(to);
         }
         match link.connections.first().and_then(|id| self.pool.connections.get_mut(id)) {
-            Some(connection) => connection.used = now,
+            Some(connection) => {
+                connection.used = now;
+                self.handle_sent(now, to);
+            }
             None => self.enqueue(now, to),
-        }
-    }
-
-    /// Dials immediately, and counts the connection as belonging to this behaviour.
-    pub(crate) fn dial(&mut self, opts: DialOpts) {
-        self.pool.dials.insert(opts.connection_id(), None);
-        self.actions.push_back(ToSwarm::Dial { opts });
-    }
-
-    /// Clears a peer's backoff, because the next dial may have a different result.
-    pub(crate) fn retry(&mut self, now: Instant, peer: Libp2pPeer) {
-        if self.links.get_mut(&peer).and_then(|link| link.backoff.take()).is_some() {
-            self.plan_at = Some(now);
         }
     }
 
@@ -162,35 +163,20 @@ impl Links {
 
     pub(crate) fn handle_connected(&mut self, now: Instant, peer: Libp2pPeer, id: ConnectionId) {
         self.pool.handle_connected(now, peer, id);
+        self.background.handle_ended(id);
         self.plan_at = Some(now);
 
         let link = self.links.entry(peer).or_insert_with(|| Link::new(self.limits));
-        link.dial.take_if(|dial| *dial == id);
+        link.dial.take_if(|dial| *dial == id || self.background.cancel(*dial));
         link.is_unreachable = false;
+        link.dials_in_background = false;
+        link.next_addresses.clear();
         link.connections.push(id);
         if link.connections.len() == 1 {
             self.actions.extend(link.assign_outbox(peer));
         }
         if std::mem::take(&mut link.is_waiting) {
             self.waiting.retain(|waiting| *waiting != peer);
-        }
-    }
-
-    /// Switches outgoing packets to the connection that has just received a packet.
-    pub(crate) fn handle_received(&mut self, now: Instant, id: ConnectionId) {
-        let Some(connection) = self.pool.connections.get_mut(&id) else { return };
-        let peer = connection.peer;
-        let is_first_packet = connection.received.is_none();
-        connection.handle_received(now);
-
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        link.backoff = None;
-        let Some(place @ 1..) = link.connections.iter().position(|open| *open == id) else { return };
-        // If both ends switched on every packet, they could alternate between two working connections forever.
-        let last_heard = self.pool.connections.get(&link.connections[0]).and_then(|current| current.received);
-        if is_first_packet || last_heard.is_none_or(|at| now - at >= self.probe_interval) {
-            link.connections[..=place].rotate_right(1);
-            self.actions.extend(link.assign_outbox(peer));
         }
     }
 
@@ -228,13 +214,13 @@ impl Links {
             return;
         }
         let Some(link) = self.links.get_mut(&peer) else { return };
+        let collision = link.collision.take();
 
         if ending == Ending::Idle || closing_since.is_some() {
             link.backoff = None;
             self.enqueue(now, peer);
-        } else if ending == Ending::Remote && received.is_none() && link.outbox.has_packets() {
-            // A peer at its connection limit closes new connections right after the handshake.
-            self.back_off(now, peer, DialFault::Busy);
+        } else if ending == Ending::Remote && received.is_none() && (link.outbox.has_packets() || collision.is_some()) {
+            self.handle_rejection(now, peer, collision);
         } else {
             link.drop_packets(&self.counters);
             self.unreached.extend((ending == Ending::Remote).then_some(peer));
@@ -244,33 +230,16 @@ impl Links {
         }
     }
 
-    pub(crate) fn handle_dial_failure(
-        &mut self,
-        now: Instant,
-        peer: Option<Libp2pPeer>,
-        id: ConnectionId,
-        fault: DialFault,
-    ) {
-        self.pool.dials.remove(&id);
-        self.plan_at = Some(now);
-        let Some(peer) = peer else { return };
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        if link.dial.take_if(|dial| *dial == id).is_some() && link.connections.is_empty() {
-            self.counters.dial_failed.add(u64::from(fault != DialFault::Duplicate));
-            self.back_off(now, peer, fault);
-        }
-    }
-
     pub(crate) fn poll_action(&mut self, now: Instant) -> Option<Action> {
         if self.plan_at.is_some_and(|at| at <= now) {
             self.plan(now);
         }
-        self.actions.pop_front()
+        self.actions.pop_front().or_else(|| self.poll_background(now))
     }
 
     /// The next time to call [`Self::poll_action`].
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.plan_at
+        self.plan_at.into_iter().chain(self.background.poll_timeout()).min()
     }
 
     /// Removes a connection from its peer. Returns whether it was the last one.
@@ -279,106 +248,27 @@ impl Links {
         let Some(place) = link.connections.iter().position(|open| *open == id) else { return false };
         link.connections.remove(place);
         if place == 0 {
+            link.silence = None;
             self.actions.extend(link.assign_outbox(peer));
         }
         link.connections.is_empty()
-    }
-
-    fn back_off(&mut self, now: Instant, peer: Libp2pPeer, fault: DialFault) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        // Connection limits clear quickly, so only failures in close succession accumulate.
-        let busy_timeout = self.probe_interval * BUSY_INTERVALS;
-        let previous = link.backoff.filter(|it| fault == DialFault::Unreachable || now < it.until + busy_timeout);
-        let backoff = Backoff::after(previous, now, self.max_pause);
-        link.backoff = Some(backoff);
-        link.is_unreachable = match fault {
-            DialFault::Duplicate => false,
-            DialFault::Busy => now - backoff.since >= busy_timeout,
-            DialFault::Unreachable => true,
-        };
-        if link.is_unreachable {
-            link.drop_packets(&self.counters);
-            self.unreached.push(peer);
-        }
-        self.enqueue(now, peer);
-    }
-
-    /// Queues a peer for dialling, if it needs a connection.
-    fn enqueue(&mut self, now: Instant, peer: Libp2pPeer) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        if !link.is_waiting && link.dial.is_none() && link.connections.is_empty() && link.outbox.has_packets() {
-            link.is_waiting = true;
-            // A dial that was denied has already waited its turn.
-            if link.backoff.is_some() && !link.is_unreachable {
-                self.waiting.push_front(peer);
-            } else {
-                self.waiting.push_back(peer);
-            }
-            self.plan_at = Some(now);
-        }
-    }
-
-    /// Dials the peers that are due, and evicts connections to free capacity.
-    fn plan(&mut self, now: Instant) {
-        let mut free_dials = self.pool.free_dials(now);
-        let mut without_room = 0;
-        self.plan_at = None;
-        for peer in std::mem::take(&mut self.waiting) {
-            let backoff = self.links.get(&peer).and_then(|link| link.backoff);
-            if let Some(backoff) = backoff.filter(|backoff| now < backoff.until) {
-                self.plan_by(backoff.until);
-                self.waiting.push_back(peer);
-            } else if free_dials == 0 {
-                without_room += 1;
-                self.waiting.push_back(peer);
-            } else {
-                free_dials -= usize::from(self.dial_peer(now, peer));
-            }
-        }
-
-        for _ in 0..self.pool.excess(now, without_room) {
-            let has_packets = |peer: &Libp2pPeer| self.links.get(peer).is_some_and(|link| link.outbox.has_packets());
-            let Some((id, peer)) = self.pool.evict(now, has_packets) else { break };
-            self.actions.push_back(notify(peer, id, Command::Close));
-        }
-        if without_room > 0 || self.pool.is_crowded(now) {
-            self.plan_by(now + self.pool.hold_time() / 2);
-        }
-
-        if self.sweep_at.is_none_or(|at| at <= now) {
-            self.sweep_at = Some(now + SWEEP_INTERVAL);
-            self.links.retain(|_, link| !link.is_unused(now));
-        }
-    }
-
-    fn plan_by(&mut self, latest: Instant) {
-        self.plan_at = Some(self.plan_at.map_or(latest, |at| at.min(latest)));
-    }
-
-    /// Dials a peer using the addresses of all behaviours. Returns whether the dial counts against the budget.
-    fn dial_peer(&mut self, now: Instant, peer: Libp2pPeer) -> bool {
-        let Some(link) = self.links.get_mut(&peer) else { return false };
-        let mut opts = DialOpts::peer_id(peer.into()).condition(PeerCondition::NotDialing);
-        if self.pool.is_limited(now) || link.backoff.is_some() {
-            // Simultaneous dials between the same TCP ports merge into one connection, whose handshake fails. Both ends
-            // would then back off for the same time and collide again.
-            opts = opts.allocate_new_port();
-        }
-        let opts = opts.build();
-        link.is_waiting = false;
-        link.dial = Some(opts.connection_id());
-        // A dial that will probably fail again must not evict a working connection.
-        let uses_budget = !link.is_unreachable;
-        self.pool.dials.insert(opts.connection_id(), uses_budget.then_some(now));
-        self.actions.push_back(ToSwarm::Dial { opts });
-        uses_budget
     }
 }
 
 impl Link {
     fn new(limits: [usize; 2]) -> Self {
-        let outbox = Arc::new(Outbox::new(limits));
-        Self { outbox, connections: Vec::new(), dial: None, is_waiting: false, backoff: None, is_unreachable: false }
+        Self {
+            outbox: Arc::new(Outbox::new(limits)),
+            connections: Vec::new(),
+            dial: None,
+            is_waiting: false,
+            backoff: None,
+            is_unreachable: false,
+            dials_in_background: false,
+            next_addresses: Vec::new(),
+            collision: None,
+            silence: None,
+        }
     }
 
     /// Gives the outbox to the first connection.

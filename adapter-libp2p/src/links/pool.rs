@@ -33,6 +33,8 @@ const SWARM_LIMIT_LIFETIME: Duration = Duration::from_secs(600);
 
 pub(super) struct Connection {
     pub(super) peer: Libp2pPeer,
+    /// Whether this behaviour has dialled it.
+    pub(super) is_own: bool,
     opened: Instant,
     pub(super) used: Instant,
     pub(super) received: Option<Instant>,
@@ -46,9 +48,10 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    fn new(now: Instant, peer: Libp2pPeer) -> Self {
+    fn new(now: Instant, peer: Libp2pPeer, is_own: bool) -> Self {
         Self {
             peer,
+            is_own,
             opened: now,
             used: now,
             received: None,
@@ -130,10 +133,11 @@ impl Pool {
     }
 
     pub(super) fn handle_connected(&mut self, now: Instant, peer: Libp2pPeer, id: ConnectionId) {
-        if let Some(began) = self.dials.remove(&id).flatten() {
+        let dial = self.dials.remove(&id);
+        if let Some(began) = dial.flatten() {
             self.dial_time = (self.dial_time * 3 + (now - began).min(self.probe_interval)) / 4;
         }
-        self.connections.insert(id, Connection::new(now, peer));
+        self.connections.insert(id, Connection::new(now, peer, dial.is_some()));
     }
 
     pub(super) fn handle_swarm_limit(&mut self, now: Instant, limit: usize) {

@@ -1,4 +1,5 @@
 use libp2p_identity::PeerId;
+use libp2p_swarm::dial_opts::DialOpts;
 
 use super::*;
 
@@ -20,6 +21,7 @@ enum Step {
     Send(ConnectionId),
     Evict(ConnectionId),
     Close(ConnectionId),
+    Check(ConnectionId),
 }
 
 struct Bench {
@@ -58,10 +60,19 @@ impl Bench {
             Action::Dial { opts } => Step::Dial(opts.connection_id()),
             Action::NotifyHandler { handler: NotifyHandler::One(id), event: Command::Send(_), .. } => Step::Send(id),
             Action::NotifyHandler { handler: NotifyHandler::One(id), event: Command::Close, .. } => Step::Evict(id),
+            Action::NotifyHandler { handler: NotifyHandler::One(id), event: Command::Check, .. } => Step::Check(id),
             Action::CloseConnection { connection: CloseConnection::One(id), .. } => Step::Close(id),
             other => panic!("{other:?}"),
         };
         std::iter::from_fn(|| self.links.poll_action(self.now)).map(step).collect()
+    }
+
+    /// Queues the dial of a lookup.
+    fn look_up(&mut self) -> ConnectionId {
+        let opts = DialOpts::unknown_peer_id().address(Multiaddr::empty()).build();
+        let id = opts.connection_id();
+        self.links.dial(opts);
+        id
     }
 
     fn dial(&mut self) -> Option<ConnectionId> {
@@ -204,4 +215,104 @@ fn nothing_is_closed_without_a_budget_until_the_swarm_denies_a_connection() {
     assert_eq!(bench.steps(), []);
     bench.links.handle_swarm_limit(bench.now, 8);
     assert_eq!(bench.steps(), [Step::Evict(id(0)), Step::Evict(id(1))]);
+}
+
+#[test]
+fn after_a_collision_only_one_end_redials_within_a_round_trip() {
+    for (collision, is_early) in [(Collision::Redial, true), (Collision::Yield, false)] {
+        let mut bench = Bench::new(None);
+        bench.send(0);
+        let dial = bench.dial().unwrap();
+        bench.links.handle_connected(bench.now, peer(0), id(0));
+        bench.links.handle_denied(peer(0), collision);
+        bench.links.handle_dial_failure(bench.now, Some(peer(0)), dial, DialFault::Busy);
+        bench.links.handle_closed(bench.now, id(0), Ending::Remote);
+
+        bench.now += 400 * MS;
+        assert_eq!(bench.dial().is_some(), is_early);
+        bench.now += 50 * MS;
+        assert_eq!(bench.dial().is_some(), !is_early);
+    }
+}
+
+#[test]
+fn a_denied_connection_makes_the_existing_one_prove_that_it_works() {
+    let mut bench = Bench::with_peers(None, 1);
+    bench.links.handle_denied(peer(0), Collision::Redial);
+    assert_eq!(bench.steps(), [Step::Check(id(0))]);
+}
+
+#[test]
+fn without_replies_the_first_connection_to_pass_its_check_takes_over() {
+    let mut bench = Bench::with_peers(None, 1);
+    (1..3).for_each(|number| bench.links.handle_connected(bench.now, peer(0), id(number)));
+    for has_replies in [true, false] {
+        for _ in 0..3 {
+            assert_eq!(bench.steps(), []);
+            bench.now += 400 * MS;
+            bench.send(0);
+            if has_replies {
+                bench.links.handle_received(bench.now, id(0));
+            }
+        }
+    }
+    assert_eq!(bench.steps(), [0, 1, 2].map(|number| Step::Check(id(number))));
+
+    bench.links.handle_alive(id(2));
+    bench.links.handle_alive(id(1));
+    assert_eq!(bench.steps(), [Step::Send(id(2))]);
+}
+
+#[test]
+fn a_lookup_is_closed_only_if_another_connection_will_stay() {
+    for is_in_use in [true, false] {
+        let mut bench = Bench::new(None);
+        bench.links.handle_connected(bench.now, peer(0), id(0));
+        if is_in_use {
+            bench.links.handle_received(bench.now, id(0));
+        }
+        for is_spare in [is_in_use, true] {
+            let lookup = bench.look_up();
+            bench.steps();
+            bench.links.handle_connected(bench.now, peer(0), lookup);
+            bench.links.close_if_spare(peer(0), lookup);
+            assert_eq!(bench.steps() == [Step::Close(lookup)], is_spare);
+        }
+    }
+}
+
+#[test]
+fn under_a_limit_of_pending_dials_lookups_take_turns_and_leave_a_slot_for_members() {
+    let mut bench = Bench::new(None);
+    bench.links.handle_pending_limit(bench.now, 2);
+    let lookups = [(); 3].map(|()| bench.look_up());
+    assert_eq!(bench.steps(), []);
+    bench.now = bench.links.poll_timeout().unwrap();
+
+    for (number, lookup) in (0..).zip(lookups) {
+        assert_eq!(bench.steps(), [Step::Dial(lookup)]);
+        bench.send(number);
+        assert!(bench.dial().is_some());
+        bench.links.handle_dial_failure(bench.now, None, lookup, DialFault::Unreachable);
+    }
+}
+
+#[test]
+fn packets_wait_for_the_next_dial_after_another_peer_has_responded() {
+    let mut bench = Bench::new(None);
+    bench.send(0);
+    let dial = bench.dial().unwrap();
+    bench.links.handle_dial_failure(bench.now, Some(peer(0)), dial, DialFault::Misdirected);
+    bench.now += 50 * MS;
+    assert!(bench.dial().is_some() && bench.links.awaits(peer(0)));
+}
+
+#[test]
+fn a_peer_that_is_removed_while_its_packets_wait_is_not_dialled() {
+    let mut bench = Bench::new(None);
+    bench.send(0);
+    bench.links.admission.deny(peer(0).into());
+    bench.send(0);
+    assert_eq!(bench.steps(), []);
+    assert_eq!(bench.links.counters.read().datagrams_unsent, 2);
 }

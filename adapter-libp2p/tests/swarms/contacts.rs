@@ -13,7 +13,7 @@ use libp2p::swarm::{self, NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, Swarm, Transport, TransportError, plaintext, relay, yamux};
 
 use super::member::Settings;
-use crate::loopback::support::{Cluster, config, live, until, within};
+use crate::loopback::support::{Cluster, config, live, until, until_counted, within};
 
 const NAME: &str = "/dns4/peers.test/tcp/1";
 
@@ -133,4 +133,18 @@ async fn a_leave_delivers_writes_to_a_contact_that_is_still_being_dialled() {
     script.set(Scope::Shared, b"key", b"value").unwrap();
     within("the script leaves", script.leave()).await;
     assert!(seed.get(Scope::Shared, b"key").is_some());
+}
+
+#[tokio::test]
+async fn repeated_lookups_of_a_name_leave_one_connection() {
+    let mut settings = Settings::default();
+    settings.config.idle_timeout = std::time::Duration::MAX;
+    let seed = settings.start().await;
+    let member = run(swarm(&Settings::default().address, vec![seed.address.clone()]));
+    for lookups in 1..=4 {
+        member.set_contacts([NAME]);
+        until_counted(&seed.handle, "a lookup", |seed| seed.transport().accepted >= lookups).await;
+        seed.until_live(2).await;
+    }
+    until_counted(&seed.handle, "one connection", |seed| seed.transport().connections == 1).await;
 }

@@ -1,5 +1,7 @@
 //! The [`NetworkBehaviour`] that drives the node inside a swarm.
 
+mod connections;
+
 use std::collections::{HashSet, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -8,25 +10,26 @@ use std::time::{Duration, Instant};
 
 use futures_core::Stream;
 use futures_timer::Delay;
-use gossip_core::{Clock, CommandError, Identity, Lane, MemberChange, Node};
+use gossip_core::{Clock, CommandError, Identity, Lane, Node};
 use gossip_handle::{Driver, Events, Handle, TransportCounters};
 use libp2p_core::transport::PortUse;
 use libp2p_core::{Endpoint, Multiaddr};
 use libp2p_identity::PeerId;
-use libp2p_swarm::behaviour::{ConnectionClosed, ConnectionEstablished, DialFailure, ListenFailure};
+use libp2p_swarm::behaviour::ListenFailure;
 use libp2p_swarm::{
-    ConnectionDenied, ConnectionError, ConnectionId, DialError, ExternalAddresses, FromSwarm, ListenAddresses,
-    ListenError, NetworkBehaviour, ToSwarm,
+    ConnectionDenied, ConnectionId, ExternalAddresses, FromSwarm, ListenAddresses, ListenError, NetworkBehaviour,
+    ToSwarm,
 };
 
 use crate::addresses::AddressBook;
+use crate::admission::Admission;
 use crate::config::{Config, Error};
 use crate::contacts::{Contacts, Requester};
 use crate::event::{Action, Event};
 use crate::handler::{Dialler, Handler, Received, Settings, ToBehaviour};
 use crate::hints;
-use crate::limits::{self, BudgetExceeded};
-use crate::links::{DialFault, Ending, Links};
+use crate::limits::BudgetExceeded;
+use crate::links::Links;
 use crate::listeners::NewListeners;
 use crate::packets::{fill, receive};
 use crate::peer::Libp2pPeer;
@@ -35,6 +38,8 @@ use crate::weights::Weights;
 
 /// Maximum number of addresses to retain from those that the swarm discovers.
 const MAX_LEARNT: usize = 1024;
+/// Maximum number of misleading addresses of one peer. It exceeds the number of IP addresses that a peer can announce.
+const MAX_MISLEADING_PER_PEER: usize = 48;
 /// The number of probe intervals within which a working connection delivers a reply, and the bounds on that time.
 const REPLY_INTERVALS: u32 = 5;
 const MIN_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -63,6 +68,8 @@ pub struct Behaviour {
     external: ExternalAddresses,
     contacts: Contacts,
     learnt: AddressBook,
+    /// Addresses at which a different peer has responded.
+    misleading: AddressBook,
     /// Received packets for the next turn. `unreached` has peers that the transport could not reach, with the lane.
     received: Vec<Received>,
     unreached: Vec<(Libp2pPeer, Lane)>,
@@ -113,11 +120,12 @@ impl Behaviour {
             handle.skip_history();
         }
         let counters = driver.transport();
-        let contacts = Contacts::new(handle.clone());
+        let contacts = Contacts::new(handle.clone(), config.admission.clone());
         let settings = Settings {
             protocols: Protocols::new(&config.protocol, transport.stream),
             counters: Arc::clone(&counters),
-            idle_timeout: config.idle_timeout,
+            admission: config.admission.clone(),
+            idle_timeout: gossip_handle::clamp_timeout(config.idle_timeout),
             reply_timeout: (membership.probe_interval * REPLY_INTERVALS).clamp(MIN_REPLY_TIMEOUT, MAX_REPLY_TIMEOUT),
         };
         Self {
@@ -135,6 +143,7 @@ impl Behaviour {
             external: ExternalAddresses::default(),
             contacts,
             learnt: AddressBook::new(MAX_LEARNT),
+            misleading: AddressBook::new(MAX_LEARNT).with_max_per_peer(MAX_MISLEADING_PER_PEER),
             received: Vec::new(),
             unreached: Vec::new(),
             actions: VecDeque::new(),
@@ -149,6 +158,11 @@ impl Behaviour {
     /// as closed.
     pub fn handle(&self) -> &Handle<Libp2pPeer> {
         &self.handle
+    }
+
+    /// Returns the list of peers that may take part, which is shared with [`Config::admission`].
+    pub fn admission(&self) -> &Admission {
+        &self.settings.admission
     }
 
     /// Joins the cluster through the node at an address. If the address does not end in `/p2p/` and a PeerId, it is
@@ -198,100 +212,12 @@ impl Behaviour {
         Ok(Handler::new(connection, peer, Arc::clone(&self.settings), dialler, is_protected, self.links.awaits(peer)))
     }
 
-    fn on_address(&mut self, peer: PeerId, address: &Multiaddr) {
-        if self.learnt.add(peer, address)
-            && let Ok(peer) = peer.try_into()
-        {
-            self.links.retry(Instant::now(), peer);
-        }
-    }
-
-    fn on_denied(&mut self, cause: &ConnectionDenied) {
-        if let Some(limit) = limits::swarm_limit(cause) {
-            self.links.handle_swarm_limit(Instant::now(), limit);
-        }
-    }
-
-    fn on_established(&mut self, established: ConnectionEstablished<'_>) {
-        let ConnectionEstablished { peer_id, connection_id, endpoint, .. } = established;
-        let Ok(peer) = Libp2pPeer::try_from(peer_id) else { return };
-        self.counters.connections.count();
-        self.weights.are_stale = true;
-        let opened = if endpoint.is_dialer() { &self.counters.dialed } else { &self.counters.accepted };
-        opened.count();
-        if endpoint.is_dialer() {
-            self.learnt.add(peer_id, endpoint.get_remote_address());
-        }
-        self.links.handle_connected(Instant::now(), peer, connection_id);
-        self.contacts.handle_connected(&mut self.links, connection_id, peer_id);
-    }
-
-    fn on_closed(&mut self, closed: ConnectionClosed<'_>) {
-        self.counters.connections.take();
-        self.weights.are_stale = true;
-        let ending = match closed.cause {
-            Some(ConnectionError::KeepAliveTimeout) => Ending::Idle,
-            Some(ConnectionError::IO(_)) => Ending::Remote,
-            None => Ending::Local,
-        };
-        self.counters.closed_idle.add(u64::from(ending == Ending::Idle));
-        self.links.handle_closed(Instant::now(), closed.connection_id, ending);
-    }
-
-    fn on_dial_failure(&mut self, failure: DialFailure<'_>) {
-        let DialFailure { peer_id, error, connection_id } = failure;
-        self.contacts.handle_dial_failure(&mut self.links, failure);
-        let peer = peer_id.and_then(|peer| Libp2pPeer::try_from(peer).ok());
-        let fault = match (error, peer) {
-            (DialError::DialPeerConditionFalse(_), _) => DialFault::Duplicate,
-            (DialError::Denied { cause }, _) if limits::is_limit_error(cause) => {
-                self.on_denied(cause);
-                DialFault::Busy
-            }
-            (DialError::WrongPeerId { address, .. }, Some(peer)) => {
-                self.contacts.handle_wrong_peer(&mut self.links, peer.into());
-                self.forget_address(peer, address);
-                DialFault::Unreachable
-            }
-            _ => DialFault::Unreachable,
-        };
-        self.links.handle_dial_failure(Instant::now(), peer, connection_id, fault);
-    }
-
-    /// Forgets an address at which a different peer responded, because the first response ends a dial to all addresses.
-    fn forget_address(&mut self, peer: Libp2pPeer, address: &Multiaddr) {
-        self.learnt.remove(peer.into(), address);
-        if !self.hinted(peer).is_empty() {
-            self.contacts.addresses.remove(peer.into(), address);
-        }
-    }
-
-    /// Returns the addresses that a member has announced, falling back to those from a snapshot.
-    fn hinted(&self, peer: Libp2pPeer) -> Vec<Multiaddr> {
-        self.handle.inspect(|node, _| {
-            let announced = node.members().get(peer.node_id()).map(|member| member.hints).filter(|it| !it.is_empty());
-            hints::decode(announced.unwrap_or_else(|| node.restored_hints(&peer)))
-        })
-    }
-
-    /// Reports the announced addresses of members to the swarm, which shares them with its other behaviours.
-    fn share_addresses(&mut self, event: &gossip_core::Event<Libp2pPeer>) {
-        let gossip_core::Event::Members(changes) = event else { return };
-        self.weights.are_stale = true;
-        for change in changes.iter().filter(|of| matches!(of.change, MemberChange::Up | MemberChange::Updated)) {
-            self.links.retry(Instant::now(), change.addr);
-            let peer_id = PeerId::from(change.addr);
-            let hinted = self.hinted(change.addr).into_iter();
-            self.actions.extend(hinted.map(|address| ToSwarm::NewExternalAddrOfPeer { peer_id, address }));
-        }
-    }
-
     /// Passes on received packets, runs due timers and takes packets to send.
     fn turn(&mut self) {
         if self.weights.are_stale {
             self.weights.update(&self.handle, self.links.preferred(Instant::now()));
         }
-        let Self { driver, received, unreached, links, counters, buffer, .. } = self;
+        let Self { driver, received, unreached, links, settings, buffer, .. } = self;
         unreached.extend(links.unreached.drain(..).map(|peer| (peer, Lane::Datagram)));
         let Some(driver) = driver else {
             received.clear();
@@ -302,7 +228,7 @@ impl Behaviour {
 
         let mut lookups = Vec::new();
         let (more, deadline) = driver.turn(|turn| {
-            received.drain(..).for_each(|received| receive(turn, received, counters));
+            received.drain(..).for_each(|received| receive(turn, received, settings));
             for (peer, lane) in unreached.drain(..) {
                 match lane {
                     Lane::Datagram => turn.handle_unreachable(&peer),
@@ -358,11 +284,8 @@ impl NetworkBehaviour for Behaviour {
         _: &[Multiaddr],
         _: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
-        let Some(peer) = peer else { return Ok(Vec::new()) };
-        let hinted = Libp2pPeer::try_from(peer).map(|peer| self.hinted(peer)).unwrap_or_default();
-        // Other behaviours are notified of these addresses too, and apply their own rules to them.
-        let learnt = self.learnt.get(peer).filter(|_| self.links.is_own_dial(connection));
-        Ok(self.contacts.addresses.get(peer).chain(hinted).chain(learnt).collect())
+        let Some(peer) = peer.and_then(|peer| peer.try_into().ok()) else { return Ok(Vec::new()) };
+        Ok(self.addresses_to_dial(peer, self.links.is_own_dial(connection)))
     }
 
     fn handle_established_outbound_connection(
@@ -388,8 +311,8 @@ impl NetworkBehaviour for Behaviour {
             FromSwarm::ConnectionEstablished(established) => self.on_established(established),
             FromSwarm::ConnectionClosed(closed) => self.on_closed(closed),
             FromSwarm::DialFailure(failure) => self.on_dial_failure(failure),
-            FromSwarm::ListenFailure(ListenFailure { error: ListenError::Denied { cause }, .. }) => {
-                self.on_denied(cause);
+            FromSwarm::ListenFailure(ListenFailure { error: ListenError::Denied { cause }, peer_id, .. }) => {
+                self.on_denied(peer_id, cause);
             }
             FromSwarm::NewExternalAddrOfPeer(learnt) => self.on_address(learnt.peer_id, learnt.addr),
             _ => {}
@@ -405,6 +328,7 @@ impl NetworkBehaviour for Behaviour {
             }
             ToBehaviour::Verdict(verdict) => self.links.handle_verdict(now, connection, verdict),
             ToBehaviour::Closing => self.links.handle_closing(now, connection),
+            ToBehaviour::Alive => self.links.handle_alive(connection),
             ToBehaviour::Dead => {
                 self.counters.closed_not_reading.count();
                 self.links.handle_dead(now, connection);
