@@ -429,11 +429,6 @@ impl Record {
         if let State::Ended { outcome, .. } = self.state { Some(outcome) } else { None }
     }
 
-    /// The last worker, or the member that ended the task.
-    pub(crate) fn ended_by(&self) -> Option<NodeId> {
-        if let State::Ended { by, .. } = self.state { Some(by) } else { None }
-    }
-
     /// Returns whether the task has an attempt left.
     pub(crate) fn has_attempts_left(&self) -> bool {
         self.starts <= u32::from(self.task.retries)

@@ -90,18 +90,21 @@ impl Tasks {
     pub(crate) fn record_copy_response(&mut self, keeper: NodeId, id: TaskId, response: CopyResponse) {
         let is_stored = response == CopyResponse::Stored;
         let is_keeper = self.cluster.replica_set(id.origin.id).iter().any(|other| other.id == keeper);
-        if self.store.get(id).is_none_or(Record::has_ended) {
+        let now = self.now;
+        let status = self.store.change_missing_copies(id, |record| {
+            if is_stored {
+                record.missing_copies.retain(|missing| missing.keeper != keeper || missing.is_refused);
+            } else if is_keeper {
+                record.mark_copy_missing(keeper, now, MissingReason::Refused);
+            }
+            let holds = is_stored && record.missing_copies.iter().all(|missing| missing.keeper != keeper);
+            (record.has_ended(), holds)
+        });
+        if status.is_none_or(|(has_ended, _)| has_ended) {
             self.replica.corrections.settle(id, keeper);
         }
 
-        let Some(record) = self.store.get_mut_unindexed(id) else { return };
-        if is_stored {
-            record.missing_copies.retain(|missing| missing.keeper != keeper || missing.is_refused);
-        } else if is_keeper {
-            record.mark_copy_missing(keeper, self.now, MissingReason::Refused);
-        }
-        let holds = is_stored && record.missing_copies.iter().all(|missing| missing.keeper != keeper);
-        self.store.reindex_missing_copies(id);
+        let Some((_, holds)) = status else { return };
         self.store.set_has_copy(id, keeper, holds);
         if holds && is_keeper {
             self.confirm_unstarted(keeper, id);

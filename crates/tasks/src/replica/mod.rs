@@ -163,12 +163,11 @@ impl Tasks {
         let mut is_new_state = true;
         let mut is_accepted = true;
         self.add_holder(id, from);
-        if let Some(local) = self.store.get_mut_unindexed(id) {
+        let was_stored = self.store.change_missing_copies(id, |local| {
             local.is_from_disk = false;
             local.missing_copies.retain(|missing| missing.keeper != from);
-            self.store.reindex_missing_copies(id);
-        }
-        if let Some(local) = self.store.get(id) {
+        });
+        if let Some(local) = was_stored.and_then(|()| self.store.get(id)) {
             if received.has_ended() && local.end_rank() > received.end_rank() {
                 let legacy_members_agree = local.legacy_end_rank() > received.legacy_end_rank();
                 self.correct_outcome(from, id, legacy_members_agree);
@@ -185,10 +184,11 @@ impl Tasks {
 
         // If the local record now has the received state, the sender needs no copy of it. If this member has only just
         // learned that state, other keepers may still lack it, so the record is forwarded.
-        if self.store.get(id).is_some_and(|local| local.state == received_state) {
+        let has_received_state = self.store.get(id).map(|local| local.state == received_state);
+        if has_received_state == Some(true) {
             self.store.set_has_copy(id, from, true);
         }
-        if is_new_state && self.store.get(id).is_some() {
+        if is_new_state && has_received_state.is_some() {
             self.forward_record(id);
             self.request_successor_drain_status(id.origin.id);
         }
@@ -287,7 +287,7 @@ impl Tasks {
         if self.store.owns(id.origin) {
             self.take_over(id, Handover::Late);
         }
-        if self.store.get(id).is_some_and(Record::has_ended) {
+        if id.origin.id == self.me.id && self.store.get(id).is_some_and(Record::has_ended) {
             self.notify_ended(id);
         }
         true

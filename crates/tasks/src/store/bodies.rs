@@ -8,8 +8,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use gossip_core::Instant;
 
-use super::IndexOp;
-use crate::task::{Record, TaskId};
+use crate::task::TaskId;
 
 /// A body of up to this length stays as long as its record, because evicting it would free little.
 const SMALL_BODY_BYTES: usize = 1024;
@@ -33,16 +32,35 @@ struct Candidate {
     id: TaskId,
 }
 
+/// The body of an ended task.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct Body {
+    pub(super) len: usize,
+    /// The memory of the whole record.
+    pub(super) record_size: usize,
+    pub(super) ended_at: Instant,
+}
+
+impl Body {
+    /// Returns the size class, or `None` if the body is too small to be evicted.
+    fn class(self) -> Option<u32> {
+        (self.len > SMALL_BODY_BYTES).then(|| self.len.ilog2())
+    }
+}
+
 impl Bodies {
-    /// Adds or removes the record of an ended task.
-    pub(super) fn update(&mut self, op: IndexOp, id: TaskId, record: &Record) {
-        if record.body_len() <= SMALL_BODY_BYTES {
-            return;
-        }
-        let key = record.body_len().ilog2();
+    pub(super) fn insert(&mut self, id: TaskId, body: Body) {
+        let Some(key) = body.class() else { return };
         let class = self.classes.entry(key).or_default();
-        op.apply_to_total(&mut class.bytes, record.size());
-        op.apply_to_index(&mut class.by_end, (record.since, id));
+        class.bytes += body.record_size;
+        class.by_end.insert((body.ended_at, id));
+    }
+
+    pub(super) fn remove(&mut self, id: TaskId, body: Body) {
+        let Some(key) = body.class() else { return };
+        let Some(class) = self.classes.get_mut(&key) else { return };
+        class.bytes -= body.record_size;
+        class.by_end.remove(&(body.ended_at, id));
         if class.by_end.is_empty() {
             self.classes.remove(&key);
         }
@@ -103,7 +121,7 @@ mod tests {
 
     use super::*;
     use crate::store::{OriginLog, Role, Store};
-    use crate::task::{Outcome, State, Task};
+    use crate::task::{Outcome, Record, State, Task};
 
     /// Stores one result per second, with these lengths in kB. Returns whether each is still available at the end.
     fn retained(lengths: impl IntoIterator<Item = usize>) -> Vec<bool> {

@@ -47,8 +47,8 @@ impl Store {
                 .logs
                 .insert(*origin, OriginLog { records, ..OriginLog::new(log.role, log.other_keepers.clone(), None) });
         }
-        for (id, _) in self.iter() {
-            built.update_indexes(id, super::IndexOp::Add);
+        for (id, record) in self.iter() {
+            built.add_to_indexes(id, record);
         }
         built
     }

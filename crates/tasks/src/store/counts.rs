@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 
 use gossip_core::{Instant, NodeId};
 
-use super::IndexOp;
+use super::indexes::replace_entry;
 use crate::task::{Outcome, Record, Skill, State, TaskId};
 use crate::tasks::Tasks;
 
@@ -26,6 +26,40 @@ pub struct StateCounts {
     pub failed: usize,
 }
 
+impl StateCounts {
+    fn of(&mut self, stage: Stage) -> &mut usize {
+        match stage {
+            Stage::Waiting => &mut self.waiting,
+            Stage::Running => &mut self.running,
+            Stage::Ended(Outcome::Done, _) => &mut self.done,
+            Stage::Ended(Outcome::Cancelled, _) => &mut self.cancelled,
+            Stage::Ended(..) => &mut self.failed,
+        }
+    }
+}
+
+/// The part of a task's state that determines how it is counted and listed.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Stage {
+    Waiting,
+    Running,
+    Ended(Outcome, Instant),
+}
+
+impl Stage {
+    pub(super) fn of(record: &Record) -> Self {
+        match record.state {
+            State::Waiting => Self::Waiting,
+            State::Running(_) => Self::Running,
+            State::Ended { outcome, .. } => Self::Ended(outcome, record.since),
+        }
+    }
+
+    fn sort_key(self) -> Option<Reverse<Instant>> {
+        if let Self::Ended(_, at) = self { Some(Reverse(at)) } else { None }
+    }
+}
+
 #[derive(Debug, Default, PartialEq, Eq)]
 struct SkillIndex {
     counts: StateCounts,
@@ -38,20 +72,20 @@ struct SkillIndex {
 pub(crate) struct BySkill(BTreeMap<Skill, SkillIndex>);
 
 impl BySkill {
-    pub(super) fn update(&mut self, op: IndexOp, number: u64, record: &Record) {
-        let SkillIndex { counts, tasks } = self.0.entry(record.task.skill.clone()).or_default();
-        let count = match record.state {
-            State::Waiting => &mut counts.waiting,
-            State::Running(_) => &mut counts.running,
-            State::Ended { outcome: Outcome::Done, .. } => &mut counts.done,
-            State::Ended { outcome: Outcome::Cancelled, .. } => &mut counts.cancelled,
-            State::Ended { .. } => &mut counts.failed,
-        };
-        op.apply_to_total(count, 1);
-        op.apply_to_index(tasks, (record.has_ended().then_some(Reverse(record.since)), number));
+    /// Moves a task from one stage to another. `None` means that it is not stored.
+    pub(super) fn update(&mut self, skill: &Skill, number: u64, old: Option<Stage>, new: Option<Stage>) {
+        let SkillIndex { counts, tasks } = self.0.entry(skill.clone()).or_default();
+        if let Some(old) = old {
+            *counts.of(old) -= 1;
+        }
+        if let Some(new) = new {
+            *counts.of(new) += 1;
+        }
+        let entry = |stage: Stage| (stage.sort_key(), number);
+        replace_entry(tasks, old.map(entry), new.map(entry));
 
         if tasks.is_empty() {
-            self.0.remove(&record.task.skill);
+            self.0.remove(skill);
         }
     }
 
