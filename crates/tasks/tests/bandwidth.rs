@@ -65,3 +65,10 @@ fn a_burst_of_tasks_runs_under_a_low_rate_limit() {
         run(&Load { max_bytes_per_second: 100_000, input_len: 2000, batch_len: 40, batches: 1, seconds: 10 });
     assert_eq!((progress.ran, progress.replicated), (40, 40));
 }
+
+#[test]
+fn assignments_and_copies_share_an_overloaded_link() {
+    let load = Load { max_bytes_per_second: 1_000_000, input_len: 10_000, batch_len: 100, batches: 20, seconds: 20 };
+    let progress = run(&load);
+    assert!(progress.ran >= 150 && progress.replicated >= 500, "{progress:?}");
+}
