@@ -30,7 +30,7 @@ fn join(site: &Site, version: &Version, name: &str, peers: &[Host]) -> Host {
     host
 }
 
-fn add_members(site: &Site, version: &Version, names: &[&str], hosts: &mut Vec<Host>) {
+pub(super) fn add_members(site: &Site, version: &Version, names: &[&str], hosts: &mut Vec<Host>) {
     for name in names {
         hosts.push(join(site, version, name, hosts));
     }
@@ -42,19 +42,19 @@ fn stop(mut host: Host) {
     host.agent.ended();
 }
 
-fn wait_for_status(hosts: &[Host], name: &str, status: &str) {
+pub(super) fn wait_for_status(hosts: &[Host], name: &str, status: &str) {
     for host in hosts {
         host.agent.poll(&format!("{name} {status}"), |agent| agent.status_of(name).filter(|seen| seen == status));
     }
 }
 
 /// Returns the value of a key, or null if it is absent.
-fn value(host: &Host, key: &str) -> Value {
+pub(super) fn value(host: &Host, key: &str) -> Value {
     host.agent.try_get(&format!("/v1/key?key={key}")).unwrap_or_default()["value"].take()
 }
 
 /// Waits until all members have the same keys, and returns the values of some.
-fn converged_values(hosts: &[Host], keys: &[&str]) -> Outcomes {
+pub(super) fn converged_values(hosts: &[Host], keys: &[&str]) -> Outcomes {
     let state = |host: &Host| {
         let fingerprint = host.agent.info()["kv"]["fingerprint"].take();
         (fingerprint, keys.iter().map(|key| value(host, key)).collect::<Vec<_>>())

@@ -6,6 +6,7 @@
 mod clusters;
 mod outcome;
 mod programs;
+mod trade_offs;
 
 use std::path::{Path, PathBuf};
 use std::{env, fs, thread};
@@ -54,7 +55,7 @@ fn run_all(workloads: &[(&str, Workload<'_>)], versions: [&Version; 2]) -> Vec<[
 }
 
 fn print_row(name: &str, old: &str, new: &str, verdict: &str) {
-    println!("{name:<40} {old:<30} {new:<30} {verdict}");
+    println!("{name:<52} {old:<30} {new:<30} {verdict}");
 }
 
 #[test]
@@ -63,12 +64,17 @@ fn no_outcome_is_worse_than_on_the_older_version() {
     let old = Version::from_env("GOSSIP_OLD").expect("GOSSIP_OLD names the older version");
     let new = Version::from_env("GOSSIP_NEW").unwrap_or_else(Version::current);
     let manual = fs::read_to_string(Path::new(REPOSITORY).join("docs/compatibility.md")).unwrap();
-    let workloads: [(&str, Workload<'_>); 9] = [
+    let workloads: [(&str, Workload<'_>); 14] = [
         ("commands", &programs::commands),
         ("python", &|version| programs::python(version, "basics")),
         ("full_memory", &|version| programs::python(version, "full_memory")),
         ("killed_worker", &|version| programs::python(version, "killed_worker")),
         ("crashing_job", &|version| programs::python(version, "crashing_job")),
+        ("flaky_jobs", &|version| programs::python(version, "flaky_jobs")),
+        ("similar_results", &|version| programs::python(version, "similar_results")),
+        ("rewritten_key", &|version| trade_offs::rewritten_key(version, &["c"])),
+        ("rewritten_key_two_down", &|version| trade_offs::rewritten_key(version, &["c", "d"])),
+        ("scale_down", &trade_offs::scale_down),
         ("member_down", &clusters::member_down),
         ("busy_outage", &clusters::busy_outage),
         ("reboot", &clusters::reboot),

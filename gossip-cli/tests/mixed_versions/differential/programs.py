@@ -17,7 +17,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from gossip_mesh import Error
+from gossip_mesh import Error, Retry
 from gossip_mesh.blocking import Mesh, Task
 
 Outcome = dict[str, object]
@@ -136,6 +136,29 @@ def full_memory(mesh: Mesh) -> dict[str, Outcome]:
         }
 
 
+def similar_results(mesh: Mesh) -> dict[str, Outcome]:
+    """Older results are followed by a flood of slightly larger ones."""
+
+    @mesh.worker("render")
+    def render(size: int) -> str:
+        return "x" * size
+
+    def complete(size: int, count: int) -> list[str]:
+        ids = []
+        for _ in range(count):
+            task = mesh.submit(render, size)
+            task.result()
+            ids.append(task.id)
+        time.sleep(FRESH_SECONDS)
+        return ids
+
+    older = complete(45_000, 10)
+    for _ in range(5):
+        complete(70_000, 5)
+    with Mesh.connect() as reader:
+        return {"older_results": {"count": count_available(reader, older)}}
+
+
 def serve(mesh: Mesh) -> None:
     """The body of `worker_process`."""
 
@@ -145,8 +168,13 @@ def serve(mesh: Mesh) -> None:
             await asyncio.sleep(0.1)
         if kind == "slow":
             await asyncio.sleep(2)
-        if kind == "crashing":
-            await asyncio.sleep(0.5)
+        if kind.startswith("flaky") and not os.path.exists(kind):
+            # The job outlasts a crash that starts with it. Its retry comes after the last crash.
+            await asyncio.sleep(2 * BACKOFF_SECONDS)
+            os.mkdir(kind)
+            raise Retry("a temporary error", after=10 * BACKOFF_SECONDS)
+        if kind.startswith("crashing"):
+            await asyncio.sleep(BACKOFF_SECONDS if kind == "crashing late" else 0.5)
             os._exit(1)
         return kind
 
@@ -176,6 +204,13 @@ def have_ended(tasks: list[Task[Any]]) -> bool:
     return all(task.status().has_ended for task in tasks)
 
 
+def run_with_restarts(tasks: list[Task[Any]]) -> None:
+    """Restarts the worker after each crash, until the tasks have ended."""
+    while not have_ended(tasks):
+        with worker_process() as process:
+            wait_until(lambda: process.poll() is not None or have_ended(tasks))
+
+
 def killed_worker(mesh: Mesh) -> dict[str, Outcome]:
     """A worker is killed once while it runs healthy jobs."""
     tasks = [mesh.submit("job", "blocked", priority=1) for _ in range(8)]
@@ -202,11 +237,16 @@ def crashing_job(mesh: Mesh) -> dict[str, Outcome]:
     """One job crashes the worker on every attempt, and interrupts healthy jobs."""
     crashing = mesh.submit("job", "crashing")
     healthy = [mesh.submit("job", "slow") for _ in range(3)]
-    tasks = [crashing, *healthy]
-    while not have_ended(tasks):
-        with worker_process() as process:
-            wait_until(lambda: process.poll() is not None or have_ended(tasks))
+    run_with_restarts([crashing, *healthy])
     return {"healthy_jobs_completed": {"count": count_done(healthy)}, "state": {"exact": crashing.status().state}}
+
+
+def flaky_jobs(mesh: Mesh) -> dict[str, Outcome]:
+    """One job crashes the worker on every attempt. The others also fail once, because of a temporary error."""
+    crashing = mesh.submit("job", "crashing late")
+    flaky = [mesh.submit("job", f"flaky {number}") for number in range(3)]
+    run_with_restarts([crashing, *flaky])
+    return {"jobs_completed": {"count": count_done(flaky)}}
 
 
 def main() -> None:
@@ -214,7 +254,8 @@ def main() -> None:
     signal.signal(signal.SIGALRM, signal.default_int_handler)
     signal.alarm(HANG_TIMEOUT_SECONDS)
     os.chdir(os.path.dirname(os.environ["GOSSIP_SOCKET"]))
-    programs = {program.__name__: program for program in (basics, full_memory, killed_worker, crashing_job, serve)}
+    workloads = basics, full_memory, similar_results, killed_worker, crashing_job, flaky_jobs, serve
+    programs = {program.__name__: program for program in workloads}
     with Mesh.connect() as mesh:
         print(json.dumps(programs[sys.argv[1]](mesh)))
 
