@@ -1,6 +1,6 @@
 """Types of arguments and results. `mypy --strict` fails if it misses one of the mistakes that are ignored here."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Generator, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -30,6 +30,55 @@ async def count(end: int) -> AsyncIterator[Sum]:
 
 async def length(text: str) -> int:
     return len(text)
+
+
+def spell(word: str) -> Iterator[str]:
+    yield from word
+
+
+def encode(word: str) -> Generator[bytes, None, None]:
+    yield word.encode()
+
+
+async def delegate(word: str) -> Iterator[str]:
+    return spell(word)
+
+
+def one() -> int:
+    return 1
+
+
+async def two() -> int:
+    return 2
+
+
+async def greet() -> AsyncIterator[str]:
+    yield "hello"
+
+
+def digits() -> Iterator[int]:
+    yield from range(2)
+
+
+async def check_kinds_of_jobs(mesh: Mesh, plain: blocking.Mesh) -> None:
+    assert_type(await mesh.run(spell, "a"), str)
+    assert_type(await mesh.run(encode, "a"), bytes)
+    assert_type(await mesh.run(delegate, "a"), str)
+    assert_type(await mesh.run(count, 1), list[Sum])
+    assert_type(await mesh.run(one), int)
+    assert_type(await mesh.run(two), int)
+    assert_type(await mesh.run(greet), str)
+    assert_type(await mesh.run(digits), list[int])
+    assert_type(await mesh.run(call(delegate, "a")), str)
+    assert_type(await mesh.submit(spell, "a"), Task[str])
+    assert_type(await mesh.submit(two), Task[int])
+    assert_type(await mesh.map(encode, ["a"]), list[bytes])
+    assert_type(await mesh.map(count, [1]), list[list[Sum]])
+    assert_type(plain.run(spell, "a"), str)
+    assert_type(plain.run(one), int)
+    assert_type(plain.submit(count, 1).result(), list[Sum])
+    assert_type(plain.submit(greet).result(), str)
+    assert_type(plain.map(spell, ["a"]), list[str])
 
 
 async def checked_only(mesh: Mesh, plain: blocking.Mesh) -> None:
@@ -62,6 +111,15 @@ class FunctionTest(Case):
         self.assertEqual([it async for it in a.stream(count, 2)], [Sum(0), Sum(1)])
         with self.assertRaisesRegex(TaskFailed, "argument first of add: expected int"):
             await soon(a.run(call("add", "1", 2), retries=0))
+
+    async def test_each_kind_of_job_returns_the_type_that_checkers_infer(self) -> None:
+        a = await self.member("a")
+        for job in (spell, encode, delegate, one, two, greet, digits):
+            a.worker(job.__name__)(job)
+        with_argument = [a.run(spell, "ab"), a.run(encode, "ab"), a.run(delegate, "ab")]
+        self.assertEqual([await soon(it) for it in with_argument], ["ab", b"ab", "ab"])
+        without = [a.run(one), a.run(two), a.run(greet), a.run(digits)]
+        self.assertEqual([await soon(it) for it in without], [1, 2, "hello", [0, 1]])
 
     async def test_mistakes_are_refused_before_any_work_is_done(self) -> None:
         a = await self.member("a")

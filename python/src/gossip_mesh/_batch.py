@@ -105,5 +105,8 @@ class Batch:
         self._has_ended.set()
 
     def _cancel(self) -> None:
+        # An interrupted caller may leave tasks that were never submitted. Cancelling those would wait forever for an id.
+        self._unsent.clear()
         for ticket in self._open:
-            self._submitter.cancel(ticket)
+            if ticket.is_awaited:
+                self._submitter.cancel(ticket)

@@ -1,7 +1,10 @@
 """Functions that are declared as workers at import, and calls of them that type checkers understand."""
 
+# The overloads for generators overlap on purpose: the first match applies.
+# mypy: disable-error-code="overload-overlap"
+
 import inspect
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from types import ModuleType
@@ -20,6 +23,8 @@ T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 F = TypeVar("F", bound=Callable[..., Any])
 Skills = str | Sequence[str]
+# What a job returns if it streams its result. Strings and bytes are concatenated, and other parts form a list.
+Parts = Iterator[T] | AsyncIterable[T] | Awaitable[Iterator[T] | AsyncIterable[T]]
 
 _DECLARATION = "__gossip_worker__"
 
@@ -162,19 +167,13 @@ class Call(Generic[T_co]):
 
 
 @overload
+def call(function: Callable[P, Parts[str]], /, *args: P.args, **kwargs: P.kwargs) -> Call[str]: ...
+@overload
+def call(function: Callable[P, Parts[bytes]], /, *args: P.args, **kwargs: P.kwargs) -> Call[bytes]: ...
+@overload
+def call(function: Callable[P, Parts[T]], /, *args: P.args, **kwargs: P.kwargs) -> Call[list[T]]: ...
+@overload
 def call(function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> Call[T]: ...
-@overload
-def call(  # type: ignore[overload-overlap]
-    function: Callable[P, Iterator[str] | AsyncIterator[str]], /, *args: P.args, **kwargs: P.kwargs
-) -> Call[str]: ...
-@overload
-def call(  # type: ignore[overload-overlap]
-    function: Callable[P, Iterator[bytes] | AsyncIterator[bytes]], /, *args: P.args, **kwargs: P.kwargs
-) -> Call[bytes]: ...
-@overload
-def call(
-    function: Callable[P, Iterator[T] | AsyncIterator[T]], /, *args: P.args, **kwargs: P.kwargs
-) -> Call[list[T]]: ...
 @overload
 def call(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Call[T]: ...
 @overload

@@ -89,7 +89,8 @@ class Committee(Session):
     def lock(self, name: str, *, timeout: float | None = None) -> contextlib.AbstractAsyncContextManager[int]:
         """Acquires a distributed lock for the duration of a block, and yields its fencing token.
 
-        If the lock is lost, the block is cancelled and `LockLost` is raised.
+        If the lock is lost, the block is cancelled and `LockLost` is raised. Cancelling the acquisition never leaves
+        the lock held, but gives up the caller's place in the queue.
         """
         return self._hold(name, False, timeout)
 
@@ -175,7 +176,7 @@ class Committee(Session):
         return [_decision(it) for it in (await self.api.call("GET /v1/committee/decisions"))["decisions"]]
 
     async def decision(self, proposal: int) -> Decision:
-        """Waits for the outcome of a proposal."""
+        """Waits for the outcome of a proposal. Cancel safe."""
         while True:
             found = await self.api.call("GET /v1/committee/decisions", id=proposal, wait_ms=60_000)
             if (decision := _decision(found["decisions"][0])).outcome != "open":

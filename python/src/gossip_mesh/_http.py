@@ -135,6 +135,8 @@ class Client:
         self.patience = 0.0
         self.pid = os.getpid()
         self.is_closed = False
+        # Whether the agent has ended permanently.
+        self.has_given_up = False
         self.loop = loop or asyncio.get_running_loop()
         self._token = token
         self._next_warning = 0.0
@@ -151,12 +153,14 @@ class Client:
         """Returns another client of the same agent."""
         client = Client(self.address, self._token, loop)
         client.patience = self.patience
+        client.has_given_up = self.has_given_up
         self._others.append(client)
         return client
 
     def give_up(self) -> None:
-        """Makes calls fail at once while the agent is away."""
+        """Makes calls, workers and handlers fail immediately while the agent is away."""
         for client in (self, *self._others):
+            client.has_given_up = True
             client.patience = 0
 
     def check_open(self) -> None:
@@ -222,8 +226,8 @@ class Client:
                 yield connection
                 return
             except Error as error:
-                may_pass = (waits_for_room and isinstance(error, Busy)) or error.kind == "leaving"
-                if is_answered or not may_pass or time.monotonic() >= started + self.patience:
+                may_repeat = (waits_for_room and isinstance(error, Busy)) or error.kind == "leaving"
+                if is_answered or not may_repeat or time.monotonic() >= started + self.patience:
                     raise
                 self._warn_of_refusal(route, error, started)
             except (OSError, EOFError) as error:
@@ -317,6 +321,11 @@ class Client:
             connection.writer.transport.abort()
         for client in self._others:
             tell(client.loop, client.close)
+
+
+def may_pass(error: Error) -> bool:
+    """Whether the same request may succeed later."""
+    return isinstance(error, AgentUnreachable | Busy) or error.kind == "leaving"
 
 
 class Interrupted(AgentUnreachable):

@@ -5,11 +5,13 @@ Runs outlive the stream. Each new stream opens another pool at the agent, which 
 
 import asyncio
 import contextlib
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from ._http import Client, log
+from ._http import Client, log, may_pass
 from ._loops import spawn
-from ._results import RETRY_SECONDS, Results, may_pass
+from ._registration import Registration
+from ._results import RETRY_SECONDS, Results
 from ._seat import Seat
 from ._slots import SharedSlots
 from ._threads import Threads
@@ -21,7 +23,9 @@ if TYPE_CHECKING:
 
 
 class Pool:
-    def __init__(self, client: Client, slots: int | None, *, outlives_agent: bool) -> None:
+    def __init__(
+        self, client: Client, slots: int | None, report_outage: Callable[[Error], None], *, outlives_agent: bool
+    ) -> None:
         self.client = client
         self.slots = SharedSlots(slots)
         self.threads = Threads()
@@ -31,6 +35,7 @@ class Pool:
         self.id: str | None = None
         # Cleared while the agent may be unaware of some runs.
         self.is_current = asyncio.Event()
+        self._registration = Registration(client, self._name_workers, report_outage)
         self._outlives_agent = outlives_agent
         self._workers: dict[int, Worker] = {}
         self._seats: dict[Worker, Seat] = {}
@@ -52,7 +57,7 @@ class Pool:
                 self._plan_update()
                 if error := await outcome:
                     raise error
-            self._seats[worker] = Seat(self.client, worker)
+            self._seats[worker] = Seat(self._registration, worker)
             await self._seats[worker].serve()
         finally:
             del self._workers[worker.number]
@@ -75,6 +80,9 @@ class Pool:
             self._reading.cancel()
             self._begin(None)
             self._reading = spawn(self._read())
+
+    def _name_workers(self) -> str:
+        return "the workers for " + ", ".join(sorted({skill for it in self._workers.values() for skill in it.skills}))
 
     def _begin(self, pool_id: str | None) -> None:
         self.is_current.clear()
@@ -106,7 +114,7 @@ class Pool:
             outcome.set_result(error)
 
     async def _read(self) -> None:
-        orders = self.client.follow("POST /v1/tasks/work/pool", outlives_agent=self._outlives_agent)
+        orders = self._registration.follow("POST /v1/tasks/work/pool", outlives_agent=self._outlives_agent)
         try:
             async with contextlib.aclosing(orders):
                 async for order in orders:

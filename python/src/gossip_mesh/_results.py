@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ._direct import MAX_BYTES, Direct
-from ._http import Client, log
+from ._http import Client, log, may_pass
 from ._loops import running_loop, spawn
 from ._run import Run
 from ._session import take_batch
 from ._values import Json, from_field, to_field
-from .errors import AgentUnreachable, Busy, Error, InvalidInput, NotFound
+from .errors import Error, InvalidInput, NotFound
 
 if TYPE_CHECKING:
     from ._pool import Pool
@@ -20,11 +20,6 @@ if TYPE_CHECKING:
 RETRY_SECONDS = 0.1
 # A TCP port takes 1 MiB, and JSON may need six characters for a byte.
 _MAX_PART_BYTES = 160_000
-
-
-def may_pass(error: Error) -> bool:
-    """Whether the same request may succeed later."""
-    return isinstance(error, AgentUnreachable | Busy) or error.kind == "leaving"
 
 
 @dataclass

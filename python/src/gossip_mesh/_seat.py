@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 from typing import TYPE_CHECKING
 
-from ._http import Client
+from ._registration import Registration
 from ._values import Json
 from .errors import Error
 
@@ -13,8 +13,9 @@ if TYPE_CHECKING:
 
 
 class Seat:
-    def __init__(self, client: Client, worker: "Worker") -> None:
-        self._client = client
+    def __init__(self, registration: Registration, worker: "Worker") -> None:
+        self._client = registration.client
+        self._registration = registration
         self._worker = worker
         # The agent's number for the worker, and the slots that it knows of.
         self._number: int | None = None
@@ -24,7 +25,7 @@ class Seat:
     async def serve(self) -> None:
         worker = self._worker
         fields: Json = {"can": worker.skills, "slots": worker.slots, "max_load": worker.max_load}
-        async with contextlib.aclosing(self._client.follow("POST /v1/tasks/work", **fields)) as orders:
+        async with contextlib.aclosing(self._registration.follow("POST /v1/tasks/work", **fields)) as orders:
             async for order in orders:
                 if order["event"] == "start":
                     # The tasks of an earlier connection start elsewhere.

@@ -7,7 +7,8 @@ from collections.abc import Coroutine, Iterable, Iterator
 from typing import Any, TypeVar
 
 from ._http import Client, log
-from ._loops import service_loop
+from ._loops import service_loop, tell
+from .errors import Error
 
 T = TypeVar("T")
 
@@ -40,10 +41,12 @@ class Session:
         self._background: set[asyncio.Task[Any]] = set()
         # The first failure in the background, or None once the mesh is closed.
         self._ended: asyncio.Future[BaseException | None] = self._loop.create_future()
+        # One for each running `serve`. It gets the error of a worker or handler that cannot reach the agent.
+        self._outages: set[asyncio.Future[Error]] = set()
 
     @functools.cached_property
     def _service_api(self) -> Client:
-        """The client of workers and executors."""
+        """The client of workers, executors and the inbox."""
         return self.api.for_loop(service_loop())
 
     def _spawn(self, work: Coroutine[Any, Any, T]) -> "asyncio.Task[T]":
@@ -52,6 +55,15 @@ class Session:
         self._background.add(task)
         task.add_done_callback(self._finished)
         return task
+
+    def _report_outage(self, error: Error) -> None:
+        """Ends the running calls of `serve`, but not later ones. Any thread may call it."""
+
+        def report() -> None:
+            while self._outages:
+                self._outages.pop().set_result(error)
+
+        tell(self._loop, report)
 
     def _finished(self, task: "asyncio.Task[Any]") -> None:
         self._background.discard(task)

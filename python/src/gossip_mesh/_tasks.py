@@ -1,5 +1,8 @@
 """Tasks: handing work to other members, and trust in workers."""
 
+# The overloads for generators overlap on purpose: the first match applies.
+# mypy: disable-error-code="overload-overlap"
+
 import asyncio
 import codecs
 import contextlib
@@ -7,7 +10,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._batch import Batch
-from ._calls import Call, Skills, Target, TaskOptions, check_options, has_state
+from ._calls import Call, Parts, Skills, Target, TaskOptions, check_options, has_state
 from ._collector import Collector
 from ._handle import Task
 from ._http import Client
@@ -56,6 +59,28 @@ class Tasks(Workers):
     @overload
     async def submit(self, skill: Call[T], **options: "Unpack[TaskOptions]") -> Task[T]: ...
     @overload
+    async def submit(self, skill: Callable[[], Parts[str]], **options: "Unpack[TaskOptions]") -> Task[str]: ...
+    @overload
+    async def submit(self, skill: Callable[[], Parts[bytes]], **options: "Unpack[TaskOptions]") -> Task[bytes]: ...
+    @overload
+    async def submit(self, skill: Callable[[], Parts[T]], **options: "Unpack[TaskOptions]") -> Task[list[T]]: ...
+    @overload
+    async def submit(self, skill: Callable[[], Awaitable[T]], **options: "Unpack[TaskOptions]") -> Task[T]: ...
+    @overload
+    async def submit(self, skill: Callable[[], T], **options: "Unpack[TaskOptions]") -> Task[T]: ...
+    @overload
+    async def submit(
+        self, skill: Callable[[A], Parts[str]], value: A, **options: "Unpack[TaskOptions]"
+    ) -> Task[str]: ...
+    @overload
+    async def submit(
+        self, skill: Callable[[A], Parts[bytes]], value: A, **options: "Unpack[TaskOptions]"
+    ) -> Task[bytes]: ...
+    @overload
+    async def submit(
+        self, skill: Callable[[A], Parts[T]], value: A, **options: "Unpack[TaskOptions]"
+    ) -> Task[list[T]]: ...
+    @overload
     async def submit(
         self, skill: Callable[[A], Awaitable[T]], value: A, **options: "Unpack[TaskOptions]"
     ) -> Task[T]: ...
@@ -64,7 +89,10 @@ class Tasks(Workers):
     @overload
     async def submit(self, skill: Skills, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]: ...
     async def submit(self, skill: Skill, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]:
-        """Submits a task, and returns once it has been replicated to other members."""
+        """Submits a task, and returns once it has been replicated to other members.
+
+        Not cancel safe: the task may still run. To submit it again safely, use an `idempotency_key`.
+        """
         return await self._submit(*self._prepare(skill, value, None, options))
 
     async def _submit(self, ticket: Ticket, kind: object) -> Task[Any]:
@@ -89,6 +117,22 @@ class Tasks(Workers):
 
     @overload
     async def run(self, skill: Call[T], **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    async def run(self, skill: Callable[[], Parts[str]], **options: "Unpack[TaskOptions]") -> str: ...
+    @overload
+    async def run(self, skill: Callable[[], Parts[bytes]], **options: "Unpack[TaskOptions]") -> bytes: ...
+    @overload
+    async def run(self, skill: Callable[[], Parts[T]], **options: "Unpack[TaskOptions]") -> list[T]: ...
+    @overload
+    async def run(self, skill: Callable[[], Awaitable[T]], **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    async def run(self, skill: Callable[[], T], **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    async def run(self, skill: Callable[[A], Parts[str]], value: A, **options: "Unpack[TaskOptions]") -> str: ...
+    @overload
+    async def run(self, skill: Callable[[A], Parts[bytes]], value: A, **options: "Unpack[TaskOptions]") -> bytes: ...
+    @overload
+    async def run(self, skill: Callable[[A], Parts[T]], value: A, **options: "Unpack[TaskOptions]") -> list[T]: ...
     @overload
     async def run(self, skill: Callable[[A], Awaitable[T]], value: A, **options: "Unpack[TaskOptions]") -> T: ...
     @overload
@@ -115,6 +159,33 @@ class Tasks(Workers):
         finally:
             self._submitter.cancel(ticket)
 
+    @overload
+    async def map(
+        self,
+        skill: Callable[[A], Parts[str]],
+        values: Iterable[A],
+        *,
+        progress: bool | None = None,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[str]: ...
+    @overload
+    async def map(
+        self,
+        skill: Callable[[A], Parts[bytes]],
+        values: Iterable[A],
+        *,
+        progress: bool | None = None,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[bytes]: ...
+    @overload
+    async def map(
+        self,
+        skill: Callable[[A], Parts[T]],
+        values: Iterable[A],
+        *,
+        progress: bool | None = None,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[list[T]]: ...
     @overload
     async def map(
         self,
@@ -174,7 +245,10 @@ class Tasks(Workers):
         return_exceptions: bool = False,
         **options: "Unpack[TaskOptions]",
     ) -> list[Any]:
-        """Runs a task for each value, and returns the results in input order. A failure cancels the other tasks."""
+        """Runs a task for each value, and returns the results in input order. A failure cancels the other tasks.
+
+        Cancelling the call cancels all unfinished tasks, and discards the results so far.
+        """
         self.api.check()
         batch = self._batch(skill, kind, return_exceptions, options)
         turn = self._loop.time()
@@ -199,7 +273,8 @@ class Tasks(Workers):
     ) -> AsyncGenerator[Any, None]:
         """Runs a task and streams its result, as chunks of text or bytes, or as complete values of another type.
 
-        `kind` defaults to the type in the function's annotation, or to text if there is none.
+        `kind` defaults to the type in the function's annotation, or to text if there is none. Not cancel safe:
+        cancelling a read, like closing the generator, ends the stream and cancels the task.
         """
         self.api.check()
         signature = self._target(skill).signature

@@ -32,7 +32,7 @@ class Workers(Session):
 
     @functools.cached_property
     def _pool(self) -> Pool:
-        return Pool(self._service_api, self._slots, outlives_agent=self._outlives_agent)
+        return Pool(self._service_api, self._slots, self._report_outage, outlives_agent=self._outlives_agent)
 
     def worker(self, skill: Skills, *, slots: int = 1, max_load: int | None = None) -> Callable[[F], F]:
         """Registers the decorated function as a worker for a skill (task type).
