@@ -20,7 +20,13 @@ pub(crate) fn path(given: Option<PathBuf>) -> PathBuf {
 #[cfg(feature = "mcp")]
 pub(crate) fn private_path(name: &str) -> PathBuf {
     let beside = path(None).with_file_name(name);
-    if beside.as_os_str().len() <= MAX_PATH { beside } else { format!("/tmp/gossip-{}/{name}", uid()).into() }
+    if beside.as_os_str().len() <= MAX_PATH { beside } else { fixed_folder().join(name) }
+}
+
+/// Returns a folder for this user whose path does not depend on the environment.
+#[cfg(feature = "mcp")]
+pub(crate) fn fixed_folder() -> PathBuf {
+    format!("/tmp/gossip-{}", uid()).into()
 }
 
 /// Returns the path that a client connects to. MCP clients and cron start programs without `XDG_RUNTIME_DIR`. So without

@@ -121,6 +121,24 @@ fn a_second_window_gets_a_name_of_its_own_and_a_vote() {
 }
 
 #[test]
+fn a_second_client_with_another_environment_or_invite_gets_a_name_of_its_own() {
+    let site = Site::new();
+    let (seed, invite) = inviting(&site, "seed");
+    let (other_site, other_cluster) = (Site::new(), Site::new());
+    let (_other_seed, foreign_invite) = inviting(&other_cluster, "seed");
+    let start = |site: &Site, invite: &str| {
+        let mut command = command(site, &["--name", "coder"]);
+        Session::start(command.env("GOSSIP_INVITE", invite).env("TMPDIR", site.folder.path()))
+    };
+    let with_new_key = seed.run(&["invite", "--add-key"]).ok().stdout;
+
+    let mut sessions =
+        [start(&site, &invite), start(&other_site, &with_new_key), start(&other_cluster, &foreign_invite)];
+    assert_eq!(sessions.each_mut().map(my_name), ["coder", "coder-2", "coder"]);
+    seed.wait_for_alive(&["coder", "coder-2"]);
+}
+
+#[test]
 fn a_committee_that_a_client_founds_outlives_all_clients_beside_a_lasting_member() {
     let site = Site::new();
     support::gossip(&["keygen", &site.arg("keyring")]).ok();

@@ -2,7 +2,9 @@
 //! arguments, and a name conflict would force the older member to leave. Additional sessions on this machine therefore
 //! get a numeric suffix.
 
-use std::fs::File;
+use std::collections::BTreeSet;
+use std::fs::{DirBuilder, File};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::store::{LastKey, Store};
 use crate::args::McpArgs;
 use crate::exit::Failure;
-use crate::output;
+use crate::{digits, output, socket};
 
 /// Time for which a session waits for its own name. A client that restarts may still have a session that is leaving.
 const PREDECESSOR_TIMEOUT: Duration = Duration::from_secs(3);
@@ -26,11 +28,12 @@ const MAX_SESSIONS: u32 = 100;
 pub(super) struct Name {
     pub(super) text: String,
     pub(super) store: Store,
-    _lock: File,
+    _locks: Vec<File>,
 }
 
 impl Name {
-    /// Returns `None` if the arguments have no name. The locks are files beside `socket`.
+    /// Returns `None` if the arguments have no name. The locks are files beside `socket`, where sessions up
+    /// to 0.1.6 look for them, and in a folder that does not depend on the client's environment.
     pub(super) async fn claim(args: &McpArgs, socket: &Path) -> Result<Option<Self>, Failure> {
         let Some(wanted) = &args.name else { return Ok(None) };
         let cluster = cluster_of(args);
@@ -62,10 +65,19 @@ impl Name {
 
     fn try_lock(text: String, cluster: &Cluster, socket: &Path) -> Result<Option<Self>, Failure> {
         let key = NodeId::from_name(&format!("{} {text}", cluster.checksum)).to_string();
-        let Some(lock) = lock_file(&key, socket)? else { return Ok(None) };
+        let Some(lock) = lock_beside(socket, &key)? else { return Ok(None) };
+        let mut locks = match lock_for_user(&text, cluster) {
+            Ok(Some(locks)) => locks,
+            Ok(None) => return Ok(None),
+            Err(failure) => {
+                output::warn(&format!("a client with another environment may take this name: {}", failure.message));
+                Vec::new()
+            }
+        };
+        locks.push(lock);
         if cluster.checksum.is_empty() {
             output::warn("unread messages end with this session, because the invite is not in a regular file");
-            return Ok(Some(Self { text, store: Store::default(), _lock: lock }));
+            return Ok(Some(Self { text, store: Store::default(), _locks: locks }));
         }
 
         let store = Store::of_member(&key);
@@ -74,20 +86,36 @@ impl Name {
         {
             if let Some(former) = last_key.get().filter(|former| *former != key) {
                 // A session that began before the key rotation may still have the name.
-                let Some(_former_lock) = lock_file(&former, socket)? else { return Ok(None) };
+                let Some(_former_lock) = lock_beside(socket, &former)? else { return Ok(None) };
                 store.adopt(&former);
             }
             last_key.set(&key);
         }
-        Ok(Some(Self { text, store, _lock: lock }))
+        Ok(Some(Self { text, store, _locks: locks }))
     }
 }
 
+fn lock_beside(socket: &Path, key: &str) -> Result<Option<File>, Failure> {
+    lock_file(&socket.with_file_name(format!("name-{key}.lock")))
+}
+
+/// Locks a name for each identifier of the cluster. Returns `None` if another session has one of the locks.
+fn lock_for_user(name: &str, cluster: &Cluster) -> Result<Option<Vec<File>>, Failure> {
+    let folder = socket::fixed_folder();
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(&folder);
+    created.map_err(|error| Failure::failed(format!("cannot create {}: {error}", folder.display())))?;
+    let lock = |identifier: &String| {
+        let path = folder.join(format!("session-{}.lock", NodeId::from_name(&format!("{identifier} {name}"))));
+        socket::check_folder(&path)?;
+        lock_file(&path)
+    };
+    cluster.identifiers.iter().map(lock).collect()
+}
+
 /// Returns `None` if another session has the lock.
-fn lock_file(key: &str, socket: &Path) -> Result<Option<File>, Failure> {
-    let path = socket.with_file_name(format!("name-{key}.lock"));
+fn lock_file(path: &Path) -> Result<Option<File>, Failure> {
     let failed = |error: std::io::Error| Failure::failed(format!("cannot lock {}: {error}", path.display()));
-    let lock = File::create(&path).map_err(failed)?;
+    let lock = File::create(path).map_err(failed)?;
     // The member inherits the lock. It outlives a killed session by a second, and may have the port of the invite.
     fcntl_setfd(&lock, FdFlags::empty()).map_err(|error| failed(error.into()))?;
     match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
@@ -103,6 +131,8 @@ struct Cluster {
     checksum: String,
     /// The label with the invite's path, or else with its contacts. These outlast a key rotation.
     origin: Option<String>,
+    /// The checksum, and a hash of each key. Invites with different contacts are for the same cluster if they share one.
+    identifiers: BTreeSet<String>,
 }
 
 /// The agent reports an invite that cannot be read.
@@ -114,10 +144,19 @@ fn cluster_of(args: &McpArgs) -> Cluster {
         None => std::env::var(Invite::VARIABLE).ok(),
     };
     let text = invite.unwrap_or_default();
-    let origin = Invite::parse(&text).ok().map(|invite| {
+    let invite = Invite::parse(&text).ok();
+    let origin = invite.as_ref().map(|invite| {
         let path = args.invite_file.as_ref().and_then(|file| std::path::absolute(file).ok());
         let place = path.map_or_else(|| invite.contacts.join(" "), |path| path.display().to_string());
         format!("{} {place}", invite.cluster)
     });
-    Cluster { checksum: text.trim().chars().rev().take(8).collect(), origin }
+
+    let checksum: String = text.trim().chars().rev().take(8).collect();
+    let identifiers = invite.iter().flat_map(key_hashes).chain([checksum.clone()]).collect();
+    Cluster { checksum, origin, identifiers }
+}
+
+fn key_hashes(invite: &Invite) -> Vec<String> {
+    let hash = |key: &[u8; 32]| NodeId::from_name(&format!("{} {}", invite.cluster, digits::write(key))).to_string();
+    invite.keyring.expose().flatten().map(hash).collect()
 }
