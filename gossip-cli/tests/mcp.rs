@@ -1,9 +1,11 @@
 //! `gossip mcp`, as an AI agent uses it: one JSON-RPC message a line.
 
+mod clients;
 mod delivery;
 mod faults;
 mod own_member;
 mod resuming;
+mod sharing;
 mod skill;
 mod waiting;
 

@@ -413,4 +413,7 @@ pub(crate) struct McpArgs {
     /// Offer only these tools. Repeatable, or separated by commas
     #[arg(long, value_name = "TOOL", value_delimiter = ',')]
     pub(crate) allow: Vec<String>,
+    /// Give the model only the published messages of this topic. Repeatable. Default: all topics
+    #[arg(long)]
+    pub(crate) topic: Vec<String>,
 }

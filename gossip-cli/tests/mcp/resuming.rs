@@ -118,7 +118,7 @@ fn whole_floats_are_integers_and_errors_name_the_argument() {
     let (_agent, mut session) = one(&site, &[]);
     let write = |seconds| json!({ "key": "k", "value": "v", "expires_seconds": seconds });
     session.call("write_key", &write(60.0));
-    for seconds in [0.0, 1.5, -1.0, 1e30] {
+    for seconds in [1.5, -1.0, 1e30] {
         assert!(session.fail("write_key", &write(seconds)).contains("`expires_seconds`"));
     }
     let late = json!({ "skill": "s", "text": "", "delay_seconds": u64::MAX });

@@ -100,7 +100,7 @@ pub(super) struct WriteKey {
     /// Write only if the key does not exist. It needs a value.
     #[serde(default)]
     pub(super) if_absent: bool,
-    /// Seconds until the key expires.
+    /// Seconds until the key expires. 0: never.
     pub(super) expires_seconds: Option<u64>,
 }
 
@@ -304,6 +304,8 @@ pub(super) struct ReadDecisions {
 pub(super) struct Lock {
     /// Name of the lock.
     pub(super) name: String,
+    /// Your own name, if sub-agents share this session. Callers with the same owner, or none, share the lock.
+    pub(super) owner: Option<String>,
     /// Give the lock back.
     #[serde(default)]
     pub(super) release: bool,

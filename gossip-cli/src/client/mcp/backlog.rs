@@ -106,6 +106,15 @@ impl Backlog {
         _ = self.0.subscribe().wait_for(|queue| !queue.entries.is_empty()).await;
     }
 
+    pub(super) fn contains(&self, is_wanted: impl Fn(&Value) -> bool) -> bool {
+        self.0.borrow().entries.iter().any(|entry| is_wanted(&entry.event))
+    }
+
+    /// Waits until there is a matching event. Cancel safe.
+    pub(super) async fn arrival_of(&self, is_wanted: impl Fn(&Value) -> bool) {
+        _ = self.0.subscribe().wait_for(|queue| queue.entries.iter().any(|entry| is_wanted(&entry.event))).await;
+    }
+
     /// Adds the oldest events to a list, as far as they fit.
     pub(super) fn show(&self, list: &mut List) -> Shown {
         let queue = self.0.borrow();

@@ -26,8 +26,12 @@ const USES: [(&str, &[&str]); 7] = [
 
 /// The tools that the arguments allow.
 pub(super) fn chosen(args: &McpArgs) -> Result<ToolRouter<Mesh>, Failure> {
-    let mut tools =
-        Mesh::tool_router() + Mesh::submit_router() + Mesh::work_router() + Mesh::decide_router() + Mesh::wait_router();
+    let mut tools = Mesh::tool_router()
+        + Mesh::submit_router()
+        + Mesh::work_router()
+        + Mesh::decide_router()
+        + Mesh::lock_router()
+        + Mesh::wait_router();
     let all = tools.list_all();
     if let Some(unknown) = args.allow.iter().find(|name| !tools.has_route(name)) {
         let names: Vec<&str> = all.iter().map(|tool| &*tool.name).collect();
@@ -51,6 +55,8 @@ pub(super) fn chosen(args: &McpArgs) -> Result<ToolRouter<Mesh>, Failure> {
 /// Removes the words of a schema that tell a model nothing. The list of tools is part of each of its requests.
 fn shorten(schema: &mut JsonObject) {
     schema.remove("$schema");
+    // `google-genai` cannot load a boolean subschema. Deserialisation still rejects unknown arguments.
+    schema.remove("additionalProperties");
     let properties = schema.get_mut("properties").and_then(Value::as_object_mut);
     for property in properties.into_iter().flat_map(JsonObject::values_mut).filter_map(Value::as_object_mut) {
         property.retain(|word, _| !["default", "format", "minimum"].contains(&word.as_str()));

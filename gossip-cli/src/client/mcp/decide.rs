@@ -1,6 +1,5 @@
-//! The tools that need the committee: proposals, votes and locks.
+//! The tools for proposals and votes, and the bootstrapping of the committee that they and locks need.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_api::current::{
@@ -8,16 +7,13 @@ use gossip_api::current::{
     millis,
 };
 use rmcp::handler::server::wrapper::Parameters;
-use rmcp::model::{CallToolResult, RequestId};
-use rmcp::service::RequestContext;
-use rmcp::{RoleServer, tool, tool_router};
+use rmcp::model::CallToolResult;
+use rmcp::{tool, tool_router};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::super::committee::claim::Wish;
-use super::super::committee::held_lock::HeldLock;
 use super::answer::{List, Outcome, answer, stopped};
-use super::arguments::{Lock, Propose, ReadDecisions, Vote, milliseconds};
+use super::arguments::{Propose, ReadDecisions, Vote, milliseconds};
 use super::calls::deadline;
 use super::member;
 use super::mesh::{Agent, Mesh};
@@ -29,10 +25,6 @@ const SEATS: u64 = 3;
 const FOUNDING_DELAY: Duration = Duration::from_secs(1);
 /// Maximum time for the founding, in milliseconds. A member that is alone waits 8 s for others.
 const FOUNDING_TIMEOUT_MS: u64 = 20_000;
-/// Minimum time to wait in line for a lock.
-const MIN_LOCK_WAIT: Duration = Duration::from_millis(500);
-/// Interval at which a session that ends looks whether its locks are released.
-const RELEASE_CHECK: Duration = Duration::from_millis(20);
 
 #[tool_router(router = decide_router, vis = "pub(super)")]
 impl Mesh {
@@ -71,20 +63,12 @@ impl Mesh {
             (note, json!({ "decisions": list.items, "more": list.more }))
         }))
     }
-
-    #[tool(
-        description = "Takes a lock that one client in the cluster has at a time, until you release it or your session ends. Call again to check that you still have it.",
-        annotations(destructive_hint = false, idempotent_hint = true)
-    )]
-    async fn lock(&self, call: RequestContext<RoleServer>, Parameters(args): Parameters<Lock>) -> CallToolResult {
-        answer(self.hold(&call.id, args).await)
-    }
 }
 
 impl Mesh {
     /// Bootstraps a committee if there is no sign of an existing or pending one. Only a session with its own member
     /// does this, because the operator chooses the seats of a long-lived cluster.
-    async fn ensure_committee(&self) -> Result<(), Failure> {
+    pub(super) async fn ensure_committee(&self) -> Result<(), Failure> {
         let is_missing = async || Ok::<_, Failure>(self.request(&GetCommittee).await?.mode == Mode::None);
         if !is_missing().await? {
             return Ok(());
@@ -122,15 +106,6 @@ impl Mesh {
         let members = self.request(&ListMembers::default()).await?.typed.members;
         let lasting = members.iter().filter(|member| member.has_data_dir == Some(true)).count();
         Ok(if (1..SEATS).contains(&(lasting as u64)) { 1 } else { SEATS })
-    }
-
-    /// Fails while the cluster has two committees, because each of them would grant a lock.
-    async fn check_single_committee(&self) -> Result<(), Failure> {
-        let problems = self.request(&GetStatus).await?.typed.problems;
-        match problems.into_iter().find(|problem| problem.kind == "second_committee") {
-            Some(problem) => Err(Failure::failed(problem.problem).hint("an operator has to end one of the committees")),
-            None => Ok(()),
-        }
     }
 
     async fn open_proposal(&self, args: Propose) -> Outcome {
@@ -178,58 +153,6 @@ impl Mesh {
     async fn decision(&self, id: u64) -> Result<Decision, Failure> {
         let found = self.request(&ListDecisions { id: Some(id), wait_ms: None }).await?.typed.decisions.pop();
         found.ok_or_else(|| Failure::failed(format!("there is no proposal {id}")))
-    }
-
-    /// Releases all locks of the model, and waits until the committee has decided that.
-    pub(super) async fn release_locks(&self) -> Result<(), Failure> {
-        let held: Vec<_> = self.locks.lock().await.drain().map(|(name, lock)| (name, lock.token())).collect();
-        let is_mine = |lock: &api::Lock| lock.holder.is_some() && held.contains(&(lock.name.clone(), Some(lock.token)));
-        while !held.is_empty() && self.request(&ListLocks).await?.locks.iter().any(is_mine) {
-            sleep(RELEASE_CHECK).await;
-        }
-        Ok(())
-    }
-
-    async fn hold(&self, call: &RequestId, args: Lock) -> Outcome {
-        let Lock { name, release, wait_seconds } = args;
-        let mut locks = self.locks.lock().await;
-        let token = locks.get(&name).map(HeldLock::token);
-        if release || token == Some(None) {
-            locks.remove(&name);
-        }
-        drop(locks);
-        let state = |token: Option<u64>| json!({ "name": name, "held": token.is_some(), "token": token });
-        match token {
-            Some(None) => {
-                return Err(Failure::failed("the lock was lost, so another client may have had it meanwhile")
-                    .hint("check your work, and take the lock again"));
-            }
-            Some(_) if release => return Ok(("The lock is released.".into(), state(None))),
-            Some(token) => {
-                self.check_single_committee().await?;
-                return Ok(("You still have the lock.".into(), state(token)));
-            }
-            None if release => return Err(Failure::input("you do not have this lock")),
-            None => {}
-        }
-
-        let deadline = deadline(wait_seconds);
-        self.ensure_committee().await?;
-        self.check_single_committee().await?;
-        let client = self.client()?;
-        let wait = deadline.saturating_duration_since(Instant::now());
-        // A claim with hardly any time would end before the committee has answered. Without time it tries once.
-        let wait = if wait < MIN_LOCK_WAIT { Duration::ZERO } else { wait };
-        let wish =
-            Wish { client: &client, name: &name, is_role: false, note: "mcp".into(), timeout: Some(wait), json: true };
-        let granted = self.calls.wait(Instant::now() + Duration::from_secs(60), wish.granted()).await;
-        let (claim, token, valid) = granted.ok_or_else(stopped)??;
-        let kept = HeldLock::new(claim, token, valid);
-        let locks = Arc::clone(&self.locks);
-        let key = name.clone();
-        // A model that never gets this answer must not have the lock.
-        self.calls.on_delivery(call, async move { _ = locks.lock().await.insert(key, kept) });
-        Ok(("You have the lock. Its token is higher for each holder.".into(), state(Some(token))))
     }
 }
 

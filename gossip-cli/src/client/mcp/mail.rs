@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::current::{Event, EventKind, WatchEvents};
+use gossip_api::current::{Event, EventKind, WatchEventsWith};
 use rmcp::model::RequestId;
 use serde_json::json;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::super::http::Client;
+use super::super::http::{Client, is_unknown_field};
 use super::super::reply::Stream;
 use super::answer::{ITEMS, List, Outcome};
 use super::backlog::Backlog;
@@ -53,20 +53,23 @@ impl Mail {
         Inbox::open(client, self.stored.clone()).await
     }
 
-    /// Collects published messages from now on, also from an agent that starts later or restarts.
-    pub(super) async fn collect(&self, link: Link) {
-        let first = timeout(SUBSCRIBE_TIMEOUT, subscribe(&link)).await.ok().and_then(Result::ok);
+    /// Collects published messages from now on, also from an agent that starts later or restarts. Without `topics`, it
+    /// collects all of them.
+    pub(super) async fn collect(&self, link: Link, topics: Vec<String>) {
+        let first = timeout(SUBSCRIBE_TIMEOUT, subscribe(&link, &topics)).await.ok().and_then(Result::ok);
         let published = self.published.clone();
         task::spawn(async move {
             let mut lines = match first {
                 Some(lines) => lines,
-                None => subscribe_again(&link).await,
+                None => subscribe_again(&link, &topics).await,
             };
             loop {
                 while let Ok(Some(line)) = lines.next().await {
-                    published.add_parts(parts::split(line.json, "payload"));
+                    if is_wanted(&line.typed, &topics) {
+                        published.add_parts(parts::split(line.json, "payload"));
+                    }
                 }
-                lines = subscribe_again(&link).await;
+                lines = subscribe_again(&link, &topics).await;
                 let why = "the agent has restarted: messages that were published meanwhile may be missing";
                 published.add(json!({ "event": "interrupted", "why": why }));
             }
@@ -86,16 +89,23 @@ impl Mail {
         self.published.withdraw(|message| own.iter().any(|version| message["version"] == *version));
     }
 
-    /// Waits until no other call hands out messages.
-    pub(super) async fn turn(&self, calls: &Calls, deadline: Instant) -> Result<OwnedMutexGuard<()>, Failure> {
-        let turn = calls.wait(deadline.max(Instant::now() + HANDOVER), Arc::clone(&self.turn).lock_owned()).await;
-        turn.ok_or_else(|| Failure::failed("another call receives messages at the moment").hint("wait for its answer"))
+    /// Waits until no other call hands out messages. Calls get their turns in order.
+    pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
+        Arc::clone(&self.turn).lock_owned().await
+    }
+
+    /// Returns `None` if another call hands out messages.
+    pub(super) fn try_turn(&self) -> Option<OwnedMutexGuard<()>> {
+        Arc::clone(&self.turn).try_lock_owned().ok()
     }
 
     /// Returns the oldest messages, and takes them once the answer to the call `id` is delivered. If there is none, it
     /// waits for one.
     pub(super) async fn receive(&self, client: Client, calls: &Calls, id: &RequestId, deadline: Instant) -> Outcome {
-        let turn = self.turn(calls, deadline).await?;
+        let turn = calls.wait(deadline.max(Instant::now() + HANDOVER), self.turn()).await;
+        let turn = turn.ok_or_else(|| {
+            Failure::failed("another call receives messages at the moment").hint("wait for its answer")
+        })?;
         let mut inbox = self.inbox(client).await?;
         tokio::select! {
             biased;
@@ -122,15 +132,29 @@ impl Mail {
     }
 }
 
-async fn subscribe(link: &Link) -> Result<Stream<Event>, Failure> {
-    let mut lines = link.client()?.stream(&WatchEvents { kind: vec![EventKind::Message], history: false }).await?;
+/// Agents up to 0.1.5 cannot filter by topic, so the session also filters.
+fn is_wanted(event: &Event, topics: &[String]) -> bool {
+    let Event::Message(message) = event else { return true };
+    topics.is_empty() || message.topic.as_ref().is_some_and(|topic| topics.contains(topic))
+}
+
+async fn subscribe(link: &Link, topics: &[String]) -> Result<Stream<Event>, Failure> {
+    let client = link.client()?;
+    let mut request = filled!(WatchEventsWith { kind: vec![EventKind::Message], topic: topics.to_vec() });
+    let mut lines = match client.stream(&request).await {
+        Err(failure) if is_unknown_field(&failure, "topic") => {
+            request.topic.clear();
+            client.stream(&request).await?
+        }
+        opened => opened?,
+    };
     next(&mut lines).await.map(|_| lines)
 }
 
-async fn subscribe_again(link: &Link) -> Stream<Event> {
+async fn subscribe_again(link: &Link, topics: &[String]) -> Stream<Event> {
     loop {
         sleep(RECONNECT).await;
-        if let Ok(lines) = subscribe(link).await {
+        if let Ok(lines) = subscribe(link, topics).await {
             return lines;
         }
     }

@@ -17,8 +17,10 @@ use super::super::reply::Reply;
 use super::backlog::Backlog;
 use super::calls::Calls;
 use super::link::{DISCOVERY_TIME, Link};
+use super::locks::LockKey;
 use super::mail::Mail;
 use super::proposals::Proposals;
+use super::rotation::Rotation;
 use super::skills::Skills;
 use super::store::Store;
 use super::submitted::Submitted;
@@ -35,10 +37,11 @@ pub(super) struct Mesh {
     pub(super) submitted: Arc<Submitted>,
     pub(super) proposals: Arc<Proposals>,
     pub(super) skills: Skills,
+    pub(super) rotation: Rotation,
     /// The tasks that the AI agent works on.
     pub(super) taken: Arc<Mutex<HashMap<String, Taken>>>,
-    /// The locks that the AI agent has taken, by name.
-    pub(super) locks: Arc<Mutex<HashMap<String, HeldLock>>>,
+    /// The locks that the AI agent has taken.
+    pub(super) locks: Arc<Mutex<HashMap<LockKey, HeldLock>>>,
     pub(super) tools: ToolRouter<Self>,
     pub(super) store: Store,
     started: Instant,
@@ -83,6 +86,7 @@ impl Mesh {
             submitted: Arc::new(Submitted::new(link.clone(), notices.clone(), store)),
             proposals: Arc::new(Proposals::new(link.clone(), notices.clone())),
             skills: Skills::new(link.clone()),
+            rotation: Rotation::default(),
             taken: Arc::default(),
             locks: Arc::default(),
             store: store.clone(),

@@ -8,7 +8,9 @@ mod catalogue;
 mod decide;
 mod hints;
 mod inbox;
+mod lines;
 mod link;
+mod locks;
 mod mail;
 mod member;
 mod mesh;
@@ -18,6 +20,7 @@ mod proposals;
 mod reasons;
 mod results;
 mod resume;
+mod rotation;
 mod skills;
 mod store;
 mod submit;
@@ -30,7 +33,7 @@ mod work;
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use rmcp::handler::server::tool::ToolCallContext;
@@ -38,7 +41,7 @@ use rmcp::model::{
     CallToolRequestParams, CallToolResponse, Implementation, ProgressNotificationParam, ServerCapabilities,
     ServerConfig,
 };
-use rmcp::service::RequestContext;
+use rmcp::service::{RequestContext, ServerInitializeError};
 use rmcp::{ErrorData, RoleServer, ServerHandler, ServiceExt as _, tool_handler};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -48,7 +51,7 @@ use crate::supervisor::{Signal, Signals};
 use member::OwnMember;
 use mesh::{Agent, Mesh};
 use store::Store;
-use transport::{MAX_LINE, Stdio};
+use transport::{MAX_LINE, Observed, Stdio};
 
 /// Maximum duration of a call. Clients usually give up after 60 seconds.
 const MAX_CALL: Duration = Duration::from_secs(55);
@@ -61,14 +64,14 @@ const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn serve(socket: Option<PathBuf>, args: &McpArgs) -> Result<(), Failure> {
     let tools = catalogue::chosen(args)?;
     if !member::is_wanted(args, socket.as_deref()) {
-        return converse(Arc::new(Mesh::new(socket, Agent::Shared, &Store::default(), tools))).await;
+        return converse(Arc::new(Mesh::new(socket, Agent::Shared, &Store::default(), tools)), args).await;
     }
 
     let mut signals = Signals::unless_ignored(&[Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP])?;
     let mut member = OwnMember::start(args).await?;
     let mesh = Arc::new(Mesh::new(Some(member.socket().into()), Agent::Own, &member.store(), tools));
     let outcome = tokio::select! {
-        outcome = converse(Arc::clone(&mesh)) => outcome,
+        outcome = converse(Arc::clone(&mesh), args) => outcome,
         _ = signals.recv() => Ok(()),
         failure = member.ended() => return Err(failure),
     };
@@ -81,25 +84,27 @@ pub(super) async fn serve(socket: Option<PathBuf>, args: &McpArgs) -> Result<(),
 }
 
 /// Answers the client until its input ends.
-async fn converse(mesh: Arc<Mesh>) -> Result<(), Failure> {
+async fn converse(mesh: Arc<Mesh>, args: &McpArgs) -> Result<(), Failure> {
     let failed = |error: &dyn std::fmt::Display| Failure::failed(format!("the MCP client ended the session: {error}"));
     if mesh.tools.has_route("receive_messages") || mesh.tools.has_route("wait") {
-        mesh.mail.collect(mesh.link.clone()).await;
+        mesh.mail.collect(mesh.link.clone(), args.topic.clone()).await;
     }
 
     mesh.submitted.start().await;
 
     let calls = Arc::clone(&mesh.calls);
-    let too_long = Arc::<AtomicBool>::default();
-    let outcome = match mesh.serve(Stdio::new(Arc::clone(&calls), Arc::clone(&too_long))).await {
+    let observed = Arc::<Observed>::default();
+    let outcome = match mesh.serve(Stdio::new(Arc::clone(&calls), Arc::clone(&observed))).await {
         Ok(session) => session.waiting().await.map(drop).map_err(|error| failed(&error)),
+        // A client may start the server only to discover its capabilities.
+        Err(ServerInitializeError::ConnectionClosed(_)) if observed.discovery.load(Relaxed) => Ok(()),
         Err(error) => {
             Err(failed(&error).hint("an AI agent starts this command: see `gossip help mcp` for its configuration"))
         }
     };
 
     _ = timeout(CLOSING_TIMEOUT, calls.settle()).await;
-    if too_long.load(Relaxed) {
+    if observed.long_line.load(Relaxed) {
         return Err(Failure::input(format!("a line on standard input is longer than the limit of {MAX_LINE} bytes"))
             .hint("an MCP client sends one JSON-RPC message a line"));
     }

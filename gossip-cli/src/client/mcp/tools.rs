@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::super::reply::Reply;
 use super::answer::{ITEMS, List, Outcome, answer};
-use super::arguments::{Ask, Health, Members, Publish, ReadKeys, ReceiveMessages, SendMessage, WriteKey};
+use super::arguments::{Ask, Health, Members, Publish, ReadKeys, ReceiveMessages, SendMessage, WriteKey, milliseconds};
 use super::calls::deadline;
 use super::mesh::Mesh;
 use crate::exit::Failure;
@@ -171,13 +171,14 @@ impl Mesh {
         let WriteKey { key, value, if_version, if_absent, expires_seconds } = args;
         let (wait, timeout_ms) = (Some("all".into()), Some(SPREADING_MS));
         if value.is_none() {
+            // Zero is refused too, so that a client that fills in every argument cannot delete a key by accident.
             if if_absent || expires_seconds.is_some() {
                 return Err(Failure::input("nothing was changed: `if_absent` and `expires_seconds` need a `value`")
                     .hint("to delete the key, leave them out"));
             }
             return self.request(&DeleteKey { key, own: false, if_version, wait, timeout_ms }).await;
         }
-        let expires_ms = expires_seconds.map(|time| time.saturating_mul(1000));
+        let expires_ms = milliseconds(expires_seconds);
         self.request(&SetKey { key, value, expires_ms, if_absent, if_version, wait, timeout_ms, ..SetKey::default() })
             .await
     }

@@ -1,33 +1,86 @@
 //! Standard input and output. The transport limits lines, notices the end of the input, and reports what was written.
 
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::task::{Context, Poll, ready};
 
 use rmcp::RoleServer;
-use rmcp::model::{ClientNotification, JsonRpcMessage};
+use rmcp::model::{ClientNotification, ClientRequest, JsonRpcMessage};
 use rmcp::service::{RxJsonRpcMessage, TxJsonRpcMessage};
 use rmcp::transport::Transport;
 use rmcp::transport::async_rw::AsyncRwTransport;
-use tokio::io::{AsyncRead, ReadBuf, Stdin, Stdout};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Empty, Stdin, Stdout};
+use tokio::task::JoinHandle;
 
 use super::calls::Calls;
+use super::lines::{self, Line};
+use crate::{output, task};
 
 /// Maximum length of a line from the client, in bytes.
 pub(super) const MAX_LINE: usize = 8 << 20;
 
+/// Facts about the input that determine the exit code.
+#[derive(Default)]
+pub(super) struct Observed {
+    /// A line was above the limit, which ends the input.
+    pub(super) long_line: AtomicBool,
+    /// The client has sent `server/discover`.
+    pub(super) discovery: AtomicBool,
+}
+
 pub(super) struct Stdio {
-    lines: AsyncRwTransport<RoleServer, Limited, Stdout>,
+    input: BufReader<Stdin>,
+    /// The part of the next line that has been read.
+    line: Vec<u8>,
+    /// Only writes. As a reader, it would drop malformed requests without a response.
+    output: AsyncRwTransport<RoleServer, Empty, Stdout>,
+    /// Writes the response to the last malformed line.
+    rejection: Option<JoinHandle<io::Result<()>>>,
     calls: Arc<Calls>,
+    observed: Arc<Observed>,
 }
 
 impl Stdio {
-    /// A line above the limit ends the input, and sets `too_long`.
-    pub(super) fn new(calls: Arc<Calls>, too_long: Arc<AtomicBool>) -> Self {
-        let input = Limited { stdin: tokio::io::stdin(), line: 0, too_long };
-        Self { lines: AsyncRwTransport::new(input, tokio::io::stdout()), calls }
+    pub(super) fn new(calls: Arc<Calls>, observed: Arc<Observed>) -> Self {
+        Self {
+            input: BufReader::new(tokio::io::stdin()),
+            line: Vec::new(),
+            output: AsyncRwTransport::new(tokio::io::empty(), tokio::io::stdout()),
+            rejection: None,
+            calls,
+            observed,
+        }
+    }
+
+    /// Returns the next well-formed message, or `None` at the end of the input. Cancel safe.
+    async fn next_message(&mut self) -> Option<RxJsonRpcMessage<RoleServer>> {
+        loop {
+            // Wait for the write, so that rejections cannot pile up if the client does not read them.
+            if let Some(rejection) = &mut self.rejection {
+                let written = rejection.await;
+                self.rejection = None;
+                written.ok()?.ok()?;
+            }
+            match lines::parse(&self.next_line().await?) {
+                Line::Message(message) => return Some(*message),
+                Line::Rejected(error, id) => {
+                    self.rejection = Some(task::spawn(self.output.send(JsonRpcMessage::error(error, id))));
+                }
+                Line::Unreadable(error) => output::warn(&format!("ignoring a line that is not JSON: {error}")),
+                Line::Ignored => {}
+            }
+        }
+    }
+
+    /// Returns the next complete line. Cancel safe.
+    async fn next_line(&mut self) -> Option<Vec<u8>> {
+        let capacity = (MAX_LINE + 1).saturating_sub(self.line.len());
+        (&mut self.input).take(capacity as u64).read_until(b'\n', &mut self.line).await.ok()?;
+        if self.line.ends_with(b"\n") {
+            return Some(std::mem::take(&mut self.line));
+        }
+        self.observed.long_line.store(self.line.len() > MAX_LINE, Relaxed);
+        None
     }
 }
 
@@ -40,7 +93,7 @@ impl Transport<RoleServer> for Stdio {
             JsonRpcMessage::Error(error) => error.id.as_ref().and_then(|id| self.calls.answer(id)),
             _ => None,
         };
-        let sending = self.lines.send(message);
+        let sending = self.output.send(message);
         async move {
             sending.await?;
             written.map(|written| written.send(()));
@@ -49,9 +102,13 @@ impl Transport<RoleServer> for Stdio {
     }
 
     async fn receive(&mut self) -> Option<RxJsonRpcMessage<RoleServer>> {
-        let message = self.lines.receive().await;
+        let message = self.next_message().await;
         match &message {
-            Some(JsonRpcMessage::Request(request)) => self.calls.begin(request.id.clone()),
+            Some(JsonRpcMessage::Request(request)) => {
+                let is_discovery = matches!(request.request, ClientRequest::DiscoverRequest(_));
+                self.observed.discovery.fetch_or(is_discovery, Relaxed);
+                self.calls.begin(request.id.clone());
+            }
             Some(JsonRpcMessage::Notification(news)) => {
                 if let ClientNotification::CancelledNotification(cancelled) = &news.notification {
                     cancelled.params.request_id.iter().for_each(|id| self.calls.cancel(id));
@@ -64,30 +121,6 @@ impl Transport<RoleServer> for Stdio {
     }
 
     async fn close(&mut self) -> io::Result<()> {
-        self.lines.close().await
-    }
-}
-
-/// Standard input, which fails at a line above the limit.
-struct Limited {
-    stdin: Stdin,
-    /// Length of the last line so far.
-    line: usize,
-    too_long: Arc<AtomicBool>,
-}
-
-impl AsyncRead for Limited {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let before = buf.filled().len();
-        ready!(Pin::new(&mut self.stdin).poll_read(cx, buf))?;
-        for byte in &buf.filled()[before..] {
-            self.line = if *byte == b'\n' { 0 } else { self.line + 1 };
-            if self.line > MAX_LINE {
-                self.too_long.store(true, Relaxed);
-                buf.set_filled(before);
-                return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
-            }
-        }
-        Poll::Ready(Ok(()))
+        self.output.close().await
     }
 }

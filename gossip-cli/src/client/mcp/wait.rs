@@ -9,7 +9,8 @@ use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
 use rmcp::{RoleServer, tool, tool_router};
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::{sleep, timeout};
 
 use super::super::reservation::{Offer, OwnTask};
 use super::answer::{ITEMS, List, Outcome, answer};
@@ -22,6 +23,9 @@ use crate::exit::{Code, Failure, Kind};
 
 /// Delay before reserving a task. Otherwise a pending event could abort the reservation and decline a task needlessly.
 const HEAD_START: Duration = Duration::from_millis(50);
+/// Time for which pending events are held back while tasks have priority. Reserving a task takes a few round trips to
+/// its owner.
+const TASK_PRIORITY: Duration = Duration::from_millis(500);
 
 /// The next step of a model, for each kind of event that asks for one.
 const NEXT_STEPS: [(&str, &str); 2] =
@@ -30,6 +34,12 @@ const NEXT_STEPS: [(&str, &str); 2] =
 enum Wakeup {
     Task(Box<Offer>),
     Events,
+}
+
+/// The right to return events, which one call has at a time.
+struct Reader {
+    turn: OwnedMutexGuard<()>,
+    inbox: Option<Inbox>,
 }
 
 /// The waits that an overloaded agent has refused during a call.
@@ -70,15 +80,39 @@ impl Mesh {
         let skills = if args.skills.is_empty() { self.skills.all() } else { args.skills };
         self.proposals.follow();
 
-        let turn = self.mail.turn(&self.calls, deadline).await?;
+        let has_priority = self.rotation.has_priority(&skills) && !self.notices.contains(is_stopped);
         let refused = Refused::default();
-        let mut inbox = self.open_inbox(&refused).await?;
-        let wakeup = self.calls.wait(deadline, self.wakeup(&mut inbox, &skills, &refused)).await.transpose()?;
-        if let Some(Wakeup::Task(offer)) = wakeup {
+        let mut reader = None;
+        // Open the inbox before the head start begins, so that a slow agent cannot favour tasks over direct messages.
+        if !has_priority && let Some(turn) = self.mail.try_turn() {
+            reader = Some(Reader { turn, inbox: self.open_inbox(&refused).await? });
+        }
+
+        let wakeup = self.wakeup(&mut reader, &skills, has_priority, &refused);
+        if let Some(Wakeup::Task(offer)) = self.calls.wait(deadline, wakeup).await.transpose()? {
+            drop(reader);
             let (note, task) = self.hand_over(id, *offer, MissingResult::Refused).await?;
+            self.rotation.record_task(&skills);
             return Ok((note, json!({ "events": [task], "more": false })));
         }
 
+        let (events, more) = match reader {
+            Some(reader) => self.show_events(id, reader).await?,
+            None => (Vec::new(), false),
+        };
+        let mut note = note(&events, more);
+        if events.is_empty() {
+            note += &self.reminder().await;
+            note += &self.readiness_note().await;
+        } else {
+            self.rotation.record_events();
+        }
+        Ok((note + &refused.note(), json!({ "events": events, "more": more })))
+    }
+
+    /// Returns the pending events and whether there are more. They are taken once the answer is delivered.
+    async fn show_events(&self, id: &RequestId, reader: Reader) -> Result<(Vec<Value>, bool), Failure> {
+        let Reader { turn, mut inbox } = reader;
         let mut list = List::new(ITEMS);
         let notices = self.notices.show(&mut list);
         if let Some(inbox) = &mut inbox {
@@ -87,6 +121,7 @@ impl Mesh {
         self.mail.drop_own().await;
         let published = self.mail.published.show(&mut list);
         let more = list.more || inbox.as_ref().is_some_and(Inbox::has_more);
+
         self.calls.on_delivery(id, async move {
             notices.remove();
             published.remove();
@@ -95,32 +130,67 @@ impl Mesh {
             }
             drop(turn);
         });
-
-        let warning =
-            if list.items.is_empty() { self.reminder().await + &self.readiness_note().await } else { String::new() };
-        Ok((note(&list.items, more) + &warning + &refused.note(), json!({ "events": list.items, "more": more })))
+        Ok((list.items, more))
     }
 
-    async fn wakeup(&self, inbox: &mut Option<Inbox>, skills: &[String], refused: &Refused) -> Result<Wakeup, Failure> {
+    /// Waits for a task or an event. The search for a task does not depend on the turn, so concurrent calls cannot
+    /// block it.
+    async fn wakeup(
+        &self,
+        reader: &mut Option<Reader>,
+        skills: &[String],
+        has_priority: bool,
+        refused: &Refused,
+    ) -> Result<Wakeup, Failure> {
         let offer = async {
-            if skills.is_empty() {
-                return pending().await;
+            if !has_priority {
+                sleep(HEAD_START).await;
             }
-            sleep(HEAD_START).await;
-            loop {
-                match self.reserve(skills, OwnTask::Leave).await {
-                    Err(failure) if failure.code == Code::Busy => refused.tasks.store(true, Relaxed),
-                    offer => return offer,
-                }
-                sleep(RECONNECT).await;
+            self.next_offer(skills, refused).await
+        };
+        let event = async {
+            if has_priority {
+                // A model must learn that its task was stopped before it gets another one.
+                _ = timeout(TASK_PRIORITY, self.notices.arrival_of(is_stopped)).await;
             }
+            self.next_event(reader, refused).await
         };
         tokio::select! {
             biased;
             offer = offer => Ok(Wakeup::Task(Box::new(offer?))),
-            () = self.notices.arrival() => Ok(Wakeup::Events),
-            () = self.published_by_others() => Ok(Wakeup::Events),
-            arrival = self.direct_message(inbox, refused) => arrival.map(|()| Wakeup::Events),
+            arrival = event => arrival.map(|()| Wakeup::Events),
+        }
+    }
+
+    async fn next_offer(&self, skills: &[String], refused: &Refused) -> Result<Offer, Failure> {
+        if skills.is_empty() {
+            return pending().await;
+        }
+        loop {
+            match self.reserve(skills, OwnTask::Leave).await {
+                Err(failure) if failure.code == Code::Busy => refused.tasks.store(true, Relaxed),
+                offer => return offer,
+            }
+            sleep(RECONNECT).await;
+        }
+    }
+
+    /// Becomes the reader if this call is not the reader yet, and waits until there is an event.
+    async fn next_event(&self, reader: &mut Option<Reader>, refused: &Refused) -> Result<(), Failure> {
+        let reader = match reader {
+            Some(reader) => reader,
+            None => {
+                // Store the turn first, so that the other events are shown even if the call times out in between.
+                let reader = reader.insert(Reader { turn: self.mail.turn().await, inbox: None });
+                reader.inbox = self.open_inbox(refused).await?;
+                reader
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.notices.arrival() => Ok(()),
+            () = self.published_by_others() => Ok(()),
+            arrival = self.direct_message(&mut reader.inbox, refused) => arrival,
         }
     }
 
@@ -155,6 +225,10 @@ impl Mesh {
             Err(failure) => Err(failure),
         }
     }
+}
+
+fn is_stopped(event: &Value) -> bool {
+    event["event"] == "stopped"
 }
 
 fn note(events: &[Value], more: bool) -> String {

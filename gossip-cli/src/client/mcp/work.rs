@@ -17,7 +17,7 @@ use super::arguments::{FinishTask, ReportProgress, TakeTask};
 use super::calls::deadline;
 use super::mesh::{Mesh, MissingResult, Taken};
 use super::parts::{self, Text};
-use crate::exit::Failure;
+use crate::exit::{Failure, Kind};
 use crate::task;
 
 #[tool_router(router = work_router, vis = "pub(super)")]
@@ -48,7 +48,7 @@ impl Mesh {
     async fn report_progress(&self, Parameters(args): Parameters<ReportProgress>) -> CallToolResult {
         let note = if args.text.len() > 200 { "Reported the first 200 bytes." } else { "Reported." };
         let request = api::ReportProgress { task: args.task, text: args.text };
-        answer(self.request(&request).await.map(|it| (note.into(), it.json)))
+        answer(self.request(&request).await.map(|it| (note.into(), it.json)).map_err(explain_unknown_run))
     }
 
     #[tool(
@@ -146,7 +146,7 @@ impl Mesh {
         check_length(result.as_bytes(), max.unwrap_or(usize::MAX))?;
 
         let request = filled!(EndTask { task, result: Some(result), result_hex: None, error });
-        let ended = report(&self.client()?, &request).await?;
+        let ended = report(&self.client()?, &request).await.map_err(explain_unknown_run)?;
         if let Some(taken) = self.taken.lock().await.remove(&request.task) {
             taken.holder.abort();
         }
@@ -160,6 +160,14 @@ impl Mesh {
     pub(super) async fn give_up_tasks(&self) {
         self.taken.lock().await.drain().for_each(|(_, taken)| taken.holder.abort());
     }
+}
+
+/// Some clients start a new session for each call, and so lose each task as soon as they have taken it.
+fn explain_unknown_run(failure: Failure) -> Failure {
+    if failure.kind != Kind::NotFound {
+        return failure;
+    }
+    failure.hint("perhaps it was stopped; a task stays yours only while its session runs, so the client must keep one session open")
 }
 
 fn stopped(task: &str, why: &str) -> Value {
