@@ -54,8 +54,10 @@ pub struct Leader {
 }
 
 impl<P: Address> Mesh<P> {
-    /// Acquires a distributed lock. Callers acquire it in request order and wait with no timeout. Dropping the future
-    /// removes the caller from the queue.
+    /// Acquires a distributed lock. Callers acquire it in request order and wait with no timeout.
+    ///
+    /// Dropping the future never leaves the lock held, even if it was just granted. The caller loses its place in the
+    /// queue.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -79,7 +81,7 @@ impl<P: Address> Mesh<P> {
     }
 
     /// Campaigns in the leader election for a role, and returns once this member is the leader. Drop the returned
-    /// [`Lock`] to resign.
+    /// [`Lock`] to resign. Dropping the future withdraws the candidacy, as it does for [`Mesh::lock`].
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
