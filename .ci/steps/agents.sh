@@ -47,7 +47,7 @@ python_environment() {
     "$1/bin/pip" install -q --disable-pip-version-check -c .ci/python-libraries.txt "${@:3}"
 }
 
-# The package's tests on the oldest and the newest Python.
+# The package's tests on the oldest and the newest Python, with 200 seeds of the cancellation tests.
 clients_pythons() {
     local python
     build_binary
@@ -55,7 +55,7 @@ clients_pythons() {
         need $python "uv, pyenv and conda-forge have it"
         python_environment "$target/$python" $python django gevent pydantic
         basename -a python/tests/test_*.py | GOSSIP_BIN=$(realpath "$gossip") PYTHONPATH=$PWD/python/src \
-            xargs -P 4 -n 1 "$target/$python/bin/python" -B -m unittest discover -q -s python -p
+            GOSSIP_SEEDS=200 xargs -P 4 -n 1 "$target/$python/bin/python" -B -m unittest discover -q -s python -p
     done
 }
 
