@@ -22,7 +22,7 @@ fn meet_all(signed: bool) -> (Duration, u64) {
         let mut member = node(at, signed);
         member.join(now, 0).expect("room for a contact");
         while contact.members().live() as u64 == at {
-            now = now + Duration::from_millis(1);
+            now += Duration::from_millis(1);
             member.handle_timeout(now);
             time += exchange(now, (&mut member, at), (&mut contact, 0));
             exchange(now, (&mut contact, 0), (&mut member, at));

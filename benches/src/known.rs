@@ -118,7 +118,7 @@ impl Known {
 
     /// Advances the clock.
     pub fn pass(&mut self, time: Duration) {
-        self.now = self.now + time;
+        self.now += time;
         self.node.handle_timeout(self.now);
     }
 

@@ -108,7 +108,7 @@ impl Scripted {
             self.timed(Member::handle_timeout);
             self.drain();
         } else {
-            self.now = self.now + ROUND_TRIP;
+            self.now += ROUND_TRIP;
             std::mem::take(&mut self.answers).into_iter().for_each(|sent| self.deliver(sent));
             self.drain();
         }

@@ -1,13 +1,25 @@
 //! Time types. The state machines never read a clock, so the caller passes the current time to each call.
 
-use core::ops::Add;
+use core::ops::{Add, AddAssign, Sub, SubAssign};
 use core::time::Duration;
 
 use gossip_collections::TokenBucket;
 
 /// A point in time, in microseconds since an epoch chosen by the caller. All calls to a node must use the same epoch.
 ///
-/// Arithmetic saturates, so values from the network or the configuration cannot cause an overflow.
+/// It has the operators of `std::time::Instant`, but they saturate at [`ZERO`](Self::ZERO) and
+/// [`FAR_FUTURE`](Self::FAR_FUTURE), so values from the network or the configuration cannot cause an overflow.
+///
+/// ```
+/// use core::time::Duration;
+/// use gossip_core::Instant;
+///
+/// let mut now = Instant::ZERO;
+/// let deadline = now + Duration::from_secs(3);
+/// now += Duration::from_secs(1);
+/// assert_eq!(deadline - now, Duration::from_secs(2));
+/// assert_eq!(now - deadline, Duration::ZERO);
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(u64);
 
@@ -36,7 +48,8 @@ impl Instant {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
 
-    /// Subtracts a duration, saturating at [`Self::ZERO`].
+    /// Subtracts a duration, saturating at [`Self::ZERO`]. A clock may start at zero, so do not use this to date
+    /// something that may be older than the node.
     #[cfg_attr(not(feature = "fast"), inline(never))]
     pub(crate) fn saturating_sub(self, duration: Duration) -> Self {
         Self(self.0.saturating_sub(micros(duration)))
@@ -97,6 +110,34 @@ impl Add<Duration> for Instant {
     }
 }
 
+impl AddAssign<Duration> for Instant {
+    fn add_assign(&mut self, duration: Duration) {
+        *self = *self + duration;
+    }
+}
+
+impl Sub<Duration> for Instant {
+    type Output = Self;
+
+    fn sub(self, duration: Duration) -> Self {
+        self.saturating_sub(duration)
+    }
+}
+
+impl SubAssign<Duration> for Instant {
+    fn sub_assign(&mut self, duration: Duration) {
+        *self = *self - duration;
+    }
+}
+
+impl Sub for Instant {
+    type Output = Duration;
+
+    fn sub(self, earlier: Self) -> Duration {
+        self.since(earlier)
+    }
+}
+
 /// Adapts the system's monotonic clock to [`Instant`].
 #[cfg(feature = "std")]
 #[derive(Clone, Copy, Debug)]
@@ -114,8 +155,8 @@ impl Clock {
         Self::starting_at(Instant::ZERO)
     }
 
-    /// Creates a clock whose current time is `start`. This makes earlier times representable, which matters because a
-    /// joining node receives messages that were published before it started.
+    /// Creates a clock whose current time is `start`. A node works with any start, but a later one lets
+    /// `Broadcasts::sent_at` express times before the node started.
     pub fn starting_at(start: Instant) -> Self {
         Self { origin: std::time::Instant::now(), start }
     }
@@ -134,6 +175,20 @@ impl Clock {
 #[cfg(all(test, feature = "std"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn operators_saturate_at_both_ends() {
+        let second = Duration::from_secs(1);
+        let mut at = Instant::ZERO + second * 3;
+        at -= second;
+        assert_eq!(at - Instant::ZERO, second * 2);
+        assert_eq!(at - second * 3, Instant::ZERO);
+        assert_eq!(Instant::ZERO - at, Duration::ZERO);
+        at += Duration::MAX;
+        assert_eq!(at, Instant::FAR_FUTURE);
+        at -= Duration::MAX;
+        assert_eq!(at, Instant::ZERO);
+    }
 
     #[test]
     fn to_std_accounts_for_the_start_offset() {

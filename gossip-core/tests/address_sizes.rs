@@ -109,7 +109,7 @@ impl Network {
             }
         }
 
-        self.now = self.now + TICK;
+        self.now += TICK;
         for (sender, to, mut packet) in in_flight {
             self.serial += 1;
             let Some((from, receiver)) = self.route(sender, to) else { continue };

@@ -497,7 +497,7 @@ fn a_member_that_is_forgotten_while_it_is_probed_ends_the_probe() {
     }
     say(&mut lab, Claim::Left, [(stranger(), STRANGER); 2]);
     // The nodes sleep for longer than they remember members, so the member is forgotten before the probe goes on.
-    lab.now = lab.now + Duration::from_secs(120);
+    lab.now += Duration::from_secs(120);
     lab.run(10);
     assert!(lab.node(1).members().get(stranger().id).is_none());
 }

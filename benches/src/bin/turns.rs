@@ -27,7 +27,7 @@ fn main() -> ExitCode {
             let mut known = Known::new(size);
             let mut pings: Vec<_> = froms.iter().map(|from| known.ping(*from)).collect();
             measured(times, |at| {
-                known.now = known.now + PAUSE;
+                known.now += PAUSE;
                 black_box(known.turn(&mut pings[at % 64]));
             });
         }

@@ -56,7 +56,7 @@ proptest! {
         let name = committee.signing().committee;
         for step in steps {
             match step {
-                Step::Wait(millis) => now = now + Duration::from_millis(millis),
+                Step::Wait(millis) => now += Duration::from_millis(millis),
                 Step::Restart => {
                     committee = Committee::open(&node, &log).expect("a member can read its own log");
                     committee.set_key_pair(key.clone());

@@ -52,7 +52,7 @@ impl Solo {
 
     /// Lets time pass, and writes the log.
     pub(crate) fn run(&mut self, time: Duration) {
-        self.now = self.now + time;
+        self.now += time;
         while Layer::<u64>::poll_timeout(&self.committee).is_some_and(|due| due <= self.now) {
             self.committee.handle_timeout(&mut self.node, self.now);
         }

@@ -30,7 +30,7 @@ fn each_retry_goes_to_another_local_worker() {
     for worker in workers {
         assert_eq!(workers_of_runs(&mut tasks), [worker]);
         tasks.end(&mut node, now, id, Err(b"too old"));
-        now = now + 5 * S;
+        now += 5 * S;
         tasks.handle_timeout(&mut node, now);
     }
 }

@@ -45,7 +45,7 @@ impl Load {
             if cluster.world.running().contains(&member) {
                 cluster.submit(member, takes);
             }
-            at = at + cluster.random(S.div_f64(self.busy * members as f64));
+            at += cluster.random(S.div_f64(self.busy * members as f64));
         }
     }
 }

@@ -90,7 +90,7 @@ impl Segment {
     /// Runs for a time, and returns the number of live members that each board then lists.
     fn run(&mut self, seconds: u64) -> Vec<usize> {
         for _ in 0..seconds * 1000 {
-            self.now = self.now + Duration::from_millis(1);
+            self.now += Duration::from_millis(1);
             let mut frames = Vec::new();
             for Board { sensor, interface, port, wake_at } in &mut self.boards {
                 if *wake_at <= self.now || !port.received.is_empty() {

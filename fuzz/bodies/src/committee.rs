@@ -33,7 +33,7 @@ pub fn committee(bytes: &[u8]) {
     let name = name(&node);
     while !input.is_empty() {
         match input.below(8) {
-            0 => now = now + Duration::from_millis(input.number().min(10_000)),
+            0 => now += Duration::from_millis(input.number().min(10_000)),
             1 => {
                 committee = Committee::open(&node, &log).expect("a member can read its own log");
                 committee.set_key_pair(key.clone());

@@ -29,7 +29,7 @@ pub fn plain(bytes: &[u8]) {
 
     let mut now = Instant::ZERO;
     while !input.is_empty() {
-        now = now + Duration::from_millis(16 * u64::from(input.byte()));
+        now += Duration::from_millis(16 * u64::from(input.byte()));
         let [short, general] = &mut nodes;
         assert_eq!(step(short, now, &mut Input(input.0)), step(general, now, &mut input));
         assert_eq!(events(short), events(general));

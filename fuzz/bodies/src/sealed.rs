@@ -61,7 +61,7 @@ impl Pair {
     fn step(&mut self, input: &mut Input<'_>) {
         let what = input.byte();
         match what % 8 {
-            0 => self.now = self.now + Duration::from_millis(input.number().min(60_000)),
+            0 => self.now += Duration::from_millis(input.number().min(60_000)),
             1 if !self.recorded.is_empty() => self.send_changed(input),
             2 if !self.recorded.is_empty() => self.send_again(input),
             _ => self.deliver(usize::from(what >> 7), what % 8 == 3),

@@ -120,7 +120,7 @@ impl Harness {
     pub(super) fn run(&mut self, time: Duration, mut arrives: impl FnMut() -> bool) {
         let end = self.now + time;
         while self.now < end {
-            self.now = self.now + Duration::from_millis(5);
+            self.now += Duration::from_millis(5);
             for at in 0..self.nodes.len() {
                 if !self.dead[at] {
                     self.update(at);

@@ -24,7 +24,7 @@
 //!     }
 //!     readiness.advance(&mut node, &contacts, now);
 //!     // Drive the node as usual. Then wait for a packet, or for the first `poll_timeout` of the three.
-//! #   now = now + core::time::Duration::from_millis(100);
+//! #   now += core::time::Duration::from_millis(100);
 //! }
 //! # }
 //! ```

@@ -250,7 +250,7 @@ fn one_member_cannot_confirm_a_suspicion_under_the_names_of_others() {
 fn silent_before_a_verdict(sleeps: bool) -> Duration {
     let mut lab = lab();
     if sleeps {
-        lab.now = lab.now + Duration::from_secs(8);
+        lab.now += Duration::from_secs(8);
         let now = lab.now;
         lab.node(1).handle_timeout(now);
     }

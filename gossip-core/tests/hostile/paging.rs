@@ -88,7 +88,7 @@ fn a_walk_skips_messages_that_a_member_lists_but_never_sends() {
             });
         });
         // Time passes, so that the rate limit on pulls does not end the walk.
-        lab.now = lab.now + std::time::Duration::from_secs(1);
+        lab.now += std::time::Duration::from_secs(1);
         lab.forge(2, 1, &page).unwrap();
     }
     assert!(pages > 1);

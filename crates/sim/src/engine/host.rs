@@ -528,7 +528,7 @@ mod tests {
         assert!(!host.is_live() && host.identity().is_some(), "it runs, and is about to leave");
         host.resume(&mut stage).unwrap();
         for _ in 0..100 {
-            stage.now = stage.now + Duration::from_millis(100);
+            stage.now += Duration::from_millis(100);
             host.expire(&mut stage).unwrap();
         }
         assert_eq!(host.identity(), None);
@@ -539,7 +539,7 @@ mod tests {
         let (mut stage, mut host) = alone();
         host.halt(&mut stage);
         host.arrive(&mut stage, 1, Lane::Datagram, vec![0; 40]).unwrap();
-        stage.now = stage.now + Duration::from_secs(10);
+        stage.now += Duration::from_secs(10);
         host.expire(&mut stage).unwrap();
         assert_eq!(host.command(&stage, |node, _| node.stats().packets_received), Some(0));
         host.resume(&mut stage).unwrap();

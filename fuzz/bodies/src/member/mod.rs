@@ -30,7 +30,7 @@ pub fn member(bytes: &[u8]) {
             0..3 => network.disturb(&mut input),
             3 => network.change_packet(&mut input),
             4 => match input.below(8) {
-                0 => network.now = network.now + Duration::from_millis(input.number().min(1 << 32)),
+                0 => network.now += Duration::from_millis(input.number().min(1 << 32)),
                 1..4 => network.hosts[at].restart(at, network.now),
                 other => network.hosts[at].disk = [Disk::Sound, Disk::Sound, Disk::Full, Disk::Hung][other - 4],
             },

@@ -391,7 +391,7 @@ mod tests {
 
     /// Lets time pass, and returns the number of grafts so far.
     fn grafts_after(harness: &mut Harness, millis: u64) -> u64 {
-        harness.now = harness.now + Duration::from_millis(millis);
+        harness.now += Duration::from_millis(millis);
         let (broadcast, mut cx) = harness.parts(0);
         broadcast.graft(&mut cx);
         cx.stats.broadcast_grafts

@@ -598,7 +598,7 @@ mod tests {
             let count = 3 + rng.below(25);
             let mut harness = linked(&graph(&mut rng, count), count);
             for _ in 0..2000 {
-                harness.now = harness.now + Duration::from_millis(5);
+                harness.now += Duration::from_millis(5);
                 if seed % 2 == 1 {
                     relay(&mut harness, rng.below(count));
                 }
@@ -684,7 +684,7 @@ mod tests {
         let child = 1 - harness.lowest();
         let mut lost = 0;
         for _ in 0..600 {
-            harness.now = harness.now + SECOND / 200;
+            harness.now += SECOND / 200;
             (0..2).for_each(|at| harness.update(at));
             while let Some((from, _, advert)) = harness.in_flight.front() {
                 if *from == child && advert.parent && lost < 3 {
@@ -738,7 +738,7 @@ mod tests {
         let round = route(&mut harness, victim).expect("a route").round;
         harness.in_flight.clear();
         for step in 0..2000_u16 {
-            harness.now = harness.now + SECOND / 200;
+            harness.now += SECOND / 200;
             let (parent, distance) = (step % 2 == 0, Some(u32::from(step % 7) * 1000));
             let round = round.wrapping_add(step / 3);
             let forged = Advert { parent, child: !parent, hurry: true, root: Harness::short(root), round, distance };

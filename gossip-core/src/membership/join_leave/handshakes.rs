@@ -227,7 +227,7 @@ mod tests {
         let mut now = at(0);
         for wait in [1, 1, 1, 2, 4, 4] {
             assert_eq!(handshakes.poll_turn(now, &config), Some((1, 0)));
-            now = now + config.join_retry * wait;
+            now += config.join_retry * wait;
             assert_eq!(handshakes.poll_timeout(), Some(now));
         }
     }
