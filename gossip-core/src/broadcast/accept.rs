@@ -10,6 +10,7 @@ use gossip_collections::SmallVec;
 use super::log::gaps::report_gap;
 use super::log::{Accepted, Incoming, Retention};
 use super::message::{HistoryIndex, StoredMessage};
+use super::moment::Moment;
 use super::overlay::slots::{LinkSlot, Slots};
 use super::tree::MANY_MEMBERS;
 use super::{Broadcast, Intent, Message, MessageId, timing};
@@ -137,7 +138,7 @@ impl<P: Peer> Broadcast<P> {
             is_from_member: id.origin == cx.me.id || origin.is_some(),
             origin: origin_short_name,
             age,
-            late: elapsed >= settled_after && self.was_member_at(cx.now.saturating_sub(elapsed)),
+            late: elapsed >= settled_after && self.was_member_at(Moment::before(cx.now, elapsed)),
             // Wait this long for a missing message, unless its origin confirms that it is lost. Other members cannot
             // confirm the loss, because they may be partitioned from the origin too.
             give_up_after: if cx.config.broadcast.repair { retention.history } else { MISSING_MESSAGE_TIMEOUT },

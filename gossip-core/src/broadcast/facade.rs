@@ -1,5 +1,7 @@
 //! The public broadcast API.
 
+use core::time::Duration;
+
 use bytes::Bytes;
 
 use super::Broadcast;
@@ -9,6 +11,7 @@ use super::flow::Flow;
 use super::flow::follower::Laggard;
 use super::log::history::History;
 use super::message::{MessageId, SendOptions};
+use super::moment::Moment;
 use super::receipts::coverage::{Coverage, Survey};
 use super::receipts::sampling::Samples;
 use super::receipts::{Delivery, Receipts};
@@ -64,12 +67,31 @@ impl<'a> Broadcasts<'a> {
         samples.coverage(now, others)
     }
 
-    /// Returns when a message in the history was published, on this node's clock and accurate to a few tenths of a
-    /// second.
+    /// Returns how long ago a message in the history was published, as of the latest time that was passed to the node.
+    /// The age is accurate to a few tenths of a second, and excludes time spent in the network.
     ///
-    /// A joining node also receives older messages from other members' histories. Use this time to distinguish them
-    /// from new messages.
+    /// A joining node also receives older messages from other members' histories. Use the age to distinguish them from
+    /// new messages.
+    pub fn age(&self, id: MessageId) -> Option<Duration> {
+        let (_, now, _) = self.samples;
+        self.published_at(id).map(|published_at| published_at.age(now))
+    }
+
+    /// Returns when a message in the history was published, on this node's clock.
+    ///
+    /// For a message that is older than the clock's epoch, this is [`Instant::ZERO`]. Prefer [`Self::age`], which works
+    /// with any epoch.
     pub fn sent_at(&self, id: MessageId) -> Option<Instant> {
+        self.published_at(id).map(Moment::to_instant)
+    }
+
+    /// Whether a message is in the history and was published before `time`, which may be the epoch.
+    #[doc(hidden)]
+    pub fn was_sent_before(&self, id: MessageId, time: Instant) -> bool {
+        self.published_at(id).is_some_and(|published_at| published_at < time.into())
+    }
+
+    fn published_at(&self, id: MessageId) -> Option<Moment> {
         self.history.published_at(self.history.find(id)?)
     }
 

@@ -48,6 +48,7 @@ mod harness;
 mod log;
 pub(crate) mod message;
 mod modes;
+mod moment;
 mod order;
 pub(crate) mod overlay;
 mod pull;

@@ -140,7 +140,10 @@ impl Queries {
         }
         if header.is_expired(node.wall_clock(now)) {
             // Broadcasts replayed during a join include old queries, which do not indicate a problem.
-            if message.and_then(|message| node.broadcasts().sent_at(message.id)).or(Some(now)) >= self.started {
+            let is_replayed = message
+                .zip(self.started)
+                .is_some_and(|(message, started)| node.broadcasts().was_sent_before(message.id, started));
+            if !is_replayed {
                 self.count(Dropped::Late);
             }
             return;

@@ -8,12 +8,12 @@ use super::body::Body;
 use super::capacity::{IDLE, MAX_FETCHING};
 use super::pushed::is_pushed;
 use crate::broadcast::message::Message;
+use crate::broadcast::moment::Moment;
 use crate::broadcast::overlay::estimate::Path;
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::Cx;
-use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::Manifest;
 
@@ -26,7 +26,7 @@ pub(super) struct ManifestContext {
     /// Whether the message rate is high, in which case even small payloads may be streamed.
     pub(super) is_busy: bool,
     /// When the message was published.
-    pub(super) published_at: Instant,
+    pub(super) published_at: Moment,
     /// Whether the application must be notified of a gap if the download fails.
     pub(super) awaited: bool,
 }
@@ -62,7 +62,7 @@ impl<P: Peer> Bulk<P> {
             self.writes_at = Some(cx.now);
         }
         self.review_zone(cx, is_filtered);
-        let stale = cx.now >= published_at + IDLE;
+        let stale = published_at.age(cx.now) >= IDLE;
         let supplier = upstream.filter(|(slot, _, path)| {
             !stale && self.prefers_stream(cx, (*slot, path.round_trip), is_pushed(&manifest) && !is_busy)
         });

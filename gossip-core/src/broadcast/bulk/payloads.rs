@@ -134,7 +134,7 @@ impl<P: Peer> Broadcast<P> {
             let (is_filtered, is_busy) = (origin.is_some(), self.flights.is_busy(cx.now));
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
             let index = self.log.history.find(message.id);
-            let published_at = index.and_then(|index| self.log.history.published_at(index)).unwrap_or(cx.now);
+            let published_at = index.and_then(|index| self.log.history.published_at(index)).unwrap_or(cx.now.into());
             // Skip key-value writes that were published before this node joined, because the key-value store transfers
             // them through its own anti-entropy.
             if message.topic() == crate::reserved::topic::KV && !self.was_member_at(published_at) {

@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use gossip_collections::VecDeque;
 
+use crate::broadcast::moment::Moment;
 use crate::membership::Table;
 use crate::peer::Peer;
 use crate::time::Instant;
@@ -32,8 +33,9 @@ impl Skipped {
         Self { before: Some(time), ..Self::default() }
     }
 
-    pub(super) fn covers<P: Peer>(&self, table: &Table<P>, published_at: Instant) -> bool {
-        self.before.is_some_and(|before| published_at + AGE_TOLERANCE < before) && table.live().len() > MIN_HOLDERS
+    pub(super) fn covers<P: Peer>(&self, table: &Table<P>, published_at: Moment) -> bool {
+        self.before.is_some_and(|before| published_at + AGE_TOLERANCE < before.into())
+            && table.live().len() > MIN_HOLDERS
     }
 
     /// Whether the skipped payloads must now be downloaded, to replace the copies held by a member that has departed.

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use super::Retention;
+use crate::broadcast::moment::Moment;
 use crate::broadcast::pull::walk::SINGLE_PAGE;
 use crate::broadcast::{Broadcast, Intent};
 use crate::event::Event;
@@ -10,7 +11,6 @@ use crate::identity::Identity;
 use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::time::Instant;
 use crate::wire::heads::{Digest, Head};
 use crate::wire::pages::Cursor;
 use crate::wire::tag;
@@ -32,8 +32,8 @@ pub(crate) fn report_gap<P>(cx: &mut Cx<'_, P>, origin: Identity, first: u64, la
 impl<P: Peer> Broadcast<P> {
     /// Whether this node had joined by the given time. A message published before the node joined is not reported as a
     /// gap.
-    pub(in crate::broadcast) fn was_member_at(&self, at: Instant) -> bool {
-        self.joined.is_none_or(|joined| at >= joined)
+    pub(in crate::broadcast) fn was_member_at(&self, at: Moment) -> bool {
+        self.joined.is_none_or(|joined| at >= joined.into())
     }
 
     /// Reports missing messages that can no longer be in any member's history, even if their origin publishes nothing
@@ -159,6 +159,7 @@ mod tests {
     use crate::broadcast::log::Log;
     use crate::identity::NodeId;
     use crate::random::Rng;
+    use crate::time::Instant;
 
     #[test]
     fn busy_origins_do_not_let_a_full_table_grow() {

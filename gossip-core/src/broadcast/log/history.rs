@@ -11,6 +11,7 @@ use gossip_collections::{HashTable, VecDeque};
 
 use super::schedule::Schedule;
 use crate::broadcast::message::{HistoryIndex, Message, MessageId, StoredMessage};
+use crate::broadcast::moment::Moment;
 use crate::identity::Identity;
 use crate::random::MapHasher;
 use crate::time::Instant;
@@ -34,7 +35,7 @@ struct Entry {
     origin: u32,
     at: Instant,
     /// Approximate time at which the message was sent.
-    published_at: Instant,
+    published_at: Moment,
     /// Whether the message is included in the history's fingerprint, the hash that members compare for anti-entropy.
     is_in_fingerprint: bool,
     /// Number of neighbours that the message was pushed to.
@@ -72,7 +73,7 @@ pub(crate) struct Inserted {
 /// A message that has left the history.
 pub(crate) struct Evicted {
     pub(crate) held: StoredMessage,
-    pub(crate) published_at: Instant,
+    pub(crate) published_at: Moment,
     /// Short name of the origin.
     pub(crate) origin: u32,
 }
@@ -91,9 +92,9 @@ pub(crate) struct History {
     fingerprint: u32,
     /// Messages in the fingerprint, ordered by publication time so that each can be removed from the fingerprint when
     /// it gets too old.
-    leaving: Schedule,
+    leaving: Schedule<Moment>,
     /// Messages with a TTL, ordered by expiry time.
-    expiring: Schedule,
+    expiring: Schedule<Instant>,
     /// Maps the hash of each replacement key or cancelled message (`supersedes`) to the newest message with that hash.
     superseding: HashTable<(u64, HistoryIndex)>,
     /// Ids of withdrawn messages that have large payloads, so that those payloads can be dropped too.
@@ -141,7 +142,7 @@ impl History {
     pub(crate) fn push(
         &mut self,
         now: Instant,
-        published_at: Instant,
+        published_at: Moment,
         mut held: StoredMessage,
         origin: u32,
     ) -> Inserted {
@@ -356,7 +357,7 @@ impl History {
 
     /// Returns the fingerprint, after removing from it the messages that were published more than `kept` ago.
     pub(crate) fn fingerprint(&mut self, now: Instant, kept: Duration) -> u32 {
-        while let Some(index) = self.leaving.pop(now.saturating_sub(kept)) {
+        while let Some(index) = self.leaving.pop(Moment::before(now, kept)) {
             self.remove_from_fingerprint(index);
         }
         self.fingerprint
@@ -381,9 +382,9 @@ impl History {
     }
 
     /// Returns the short ids of the messages that arrived between `from` and `to`.
-    pub(crate) fn arrived(&self, from: Instant, to: Instant) -> impl Iterator<Item = ShortId> + '_ {
-        let first = self.kept.partition_point(|kept| kept.at < from);
-        self.kept.range(first..).take_while(move |kept| kept.at <= to).map(Entry::short)
+    pub(crate) fn arrived(&self, from: Moment, to: Moment) -> impl Iterator<Item = ShortId> + '_ {
+        let first = self.kept.partition_point(|kept| from > kept.at.into());
+        self.kept.range(first..).take_while(move |kept| to >= kept.at.into()).map(Entry::short)
     }
 
     /// Returns the short id of a message.
@@ -494,7 +495,7 @@ impl History {
 
     /// Approximate publication time of a message. Ages are transmitted in tenths of a second and exclude network
     /// transit time.
-    pub(crate) fn published_at(&self, index: HistoryIndex) -> Option<Instant> {
+    pub(crate) fn published_at(&self, index: HistoryIndex) -> Option<Moment> {
         self.entry(index).map(|kept| kept.published_at)
     }
 
@@ -532,8 +533,8 @@ fn hash_of(hasher: &MapHasher, id: MessageId) -> u64 {
 }
 
 /// Returns a message's age in tenths of a second, or 0 if the age is below `MIN_REPORTED_AGE`.
-fn age(now: Instant, published_at: Instant) -> u16 {
-    let age = now.since(published_at);
+fn age(now: Instant, published_at: Moment) -> u16 {
+    let age = published_at.age(now);
     if age < MIN_REPORTED_AGE { 0 } else { u16::try_from(age.as_millis() / 100).unwrap_or(u16::MAX) }
 }
 
@@ -560,13 +561,18 @@ mod tests {
             let now = Instant::from_micros(1000 * sequence);
             let content = Content { topic: b"t", payload: b"x", ..Content::default() };
             let expires_at = Some(now + Duration::from_secs(3600));
-            history.push(now, now, StoredMessage::Content(Message::new(id, Class::Normal, &content), expires_at), 7);
+            history.push(
+                now,
+                now.into(),
+                StoredMessage::Content(Message::new(id, Class::Normal, &content), expires_at),
+                7,
+            );
             while history.next_aged(now).is_some() {}
             while history.pop_old(Instant::ZERO, 64 << 10).is_some() {}
         }
         let held = history.len();
-        for schedule in [&history.leaving, &history.expiring] {
-            assert!(held < 1000 && schedule.len() <= 2 * held + 65, "{held}, {}", schedule.len());
+        for timers in [history.leaving.len(), history.expiring.len()] {
+            assert!(held < 1000 && timers <= 2 * held + 65, "{held}, {timers}");
         }
         let is_in_fingerprint =
             history.kept.iter().filter(|kept| kept.is_in_fingerprint).fold(0, |sum, kept| sum ^ kept.short().0);
@@ -580,7 +586,7 @@ mod tests {
     fn keyed(history: &mut History, sequence: u64, key: &[u8]) -> Inserted {
         let content = Content { topic: b"t", payload: b"x", key, ..Content::default() };
         let message = Message::new(id(sequence), Class::Normal, &content);
-        history.push(Instant::ZERO, Instant::ZERO, StoredMessage::Content(message, None), 7)
+        history.push(Instant::ZERO, Instant::ZERO.into(), StoredMessage::Content(message, None), 7)
     }
 
     #[test]
@@ -599,7 +605,7 @@ mod tests {
     fn message_arriving_after_its_cancellation_is_withdrawn() {
         let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
         let back = StoredMessage::Withdrawn { id: id(9), class: Class::Normal, back: 4 };
-        assert!(!history.push(Instant::ZERO, Instant::ZERO, back, 7).superseded);
+        assert!(!history.push(Instant::ZERO, Instant::ZERO.into(), back, 7).superseded);
         let [four, five] = [4, 5].map(|sequence| keyed(&mut history, sequence, b"").index);
         assert!(history.get(four).is_some() && history.get(five).is_none());
     }
@@ -610,7 +616,7 @@ mod tests {
         for sequence in 1..=20_000 {
             keyed(&mut history, 2 * sequence, &sequence.to_be_bytes());
             let back = StoredMessage::Withdrawn { id: id(2 * sequence + 1), class: Class::Normal, back: 1 };
-            history.push(Instant::ZERO, Instant::ZERO, back, 7);
+            history.push(Instant::ZERO, Instant::ZERO.into(), back, 7);
             while history.pop_old(Instant::ZERO, 64 << 10).is_some() {}
         }
         assert!(history.superseding.len() <= history.len(), "{} of {}", history.superseding.len(), history.len());

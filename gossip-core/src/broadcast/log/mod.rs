@@ -24,6 +24,7 @@ use self::history::{History, Inserted};
 use self::origin::Origin;
 use self::retained::Retained;
 use super::message::{MessageId, StoredMessage};
+use super::moment::Moment;
 use super::timing;
 use crate::identity::{Identity, NodeId};
 use crate::peer::Peer;
@@ -228,8 +229,7 @@ impl Log {
 
         let age = Duration::from_millis(100) * u32::from(age);
         self.update_head(now, &held, origin_short, age);
-        let published_at = now.saturating_sub(age);
-        let inserted = self.history.push(now, published_at, held, origin_short);
+        let inserted = self.history.push(now, Moment::before(now, age), held, origin_short);
         self.forget_old(now, retention);
         Some(Accepted { inserted, given_up, gap })
     }
@@ -357,7 +357,7 @@ impl Log {
         let oldest = now.saturating_sub(retention.history);
         while let Some(evicted) = self.history.pop_old(oldest, retention.max_bytes(&self.history)) {
             let id = evicted.held.id();
-            if evicted.published_at >= oldest {
+            if evicted.published_at.age(now) <= retention.history {
                 self.retained.offer(now, &self.history, evicted);
             }
             if let Some(origin) = self.record_mut(id) {
@@ -397,7 +397,7 @@ impl Log {
         let difference = self.fingerprint(now, retention) ^ fingerprint;
         let skew = timing::skew(retention.settled_after);
         let changes = [retention.settled_after, retention.compared_until()].into_iter().flat_map(|age| {
-            self.history.arrived(now.saturating_sub(age + skew), now.saturating_sub(age.saturating_sub(skew)))
+            self.history.arrived(Moment::before(now, age + skew), Moment::before(now, age.saturating_sub(skew)))
         });
         difference == 0 || is_xor_of_subset(difference, changes)
     }
@@ -408,8 +408,8 @@ impl Log {
         let recent = (Duration::ZERO, timing::recent_given(retention.settled_after));
         let leaving = (retention.compared_until(), retention.settled_after * 2);
         [recent, leaving].into_iter().all(|(age, margin)| {
-            let arrived_at = now.saturating_sub(age);
-            self.history.arrived(arrived_at.saturating_sub(margin), arrived_at + margin).next().is_none()
+            let from = Moment::before(now, age.saturating_add(margin));
+            self.history.arrived(from, Moment::before(now, age) + margin).next().is_none()
         })
     }
 

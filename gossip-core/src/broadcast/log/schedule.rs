@@ -4,22 +4,21 @@ use alloc::collections::BinaryHeap;
 use core::cmp::Reverse;
 
 use crate::broadcast::message::HistoryIndex;
-use crate::time::Instant;
 
 /// The entries of evicted messages are pruned once the queue is longer than `2 * history length + SLACK`.
 const SLACK: usize = 8;
 
 /// Messages ordered by the time at which they are due.
 #[derive(Debug, Default)]
-pub(crate) struct Schedule(BinaryHeap<Reverse<(Instant, HistoryIndex)>>);
+pub(crate) struct Schedule<T: Ord>(BinaryHeap<Reverse<(T, HistoryIndex)>>);
 
-impl Schedule {
-    pub(crate) fn push(&mut self, at: Instant, index: HistoryIndex) {
+impl<T: Copy + Ord> Schedule<T> {
+    pub(crate) fn push(&mut self, at: T, index: HistoryIndex) {
         self.0.push(Reverse((at, index)));
     }
 
     /// Takes the next message that was due before `now`.
-    pub(crate) fn pop(&mut self, now: Instant) -> Option<HistoryIndex> {
+    pub(crate) fn pop(&mut self, now: T) -> Option<HistoryIndex> {
         let Reverse((at, _)) = self.0.peek()?;
         if *at < now { self.0.pop().map(|Reverse((_, index))| index) } else { None }
     }

@@ -22,6 +22,7 @@ use super::request::Request;
 use super::{MAX_PULLED, MAX_SMALL_RESPONSE_MESSAGES};
 use crate::broadcast::accept::AGE_UNIT;
 use crate::broadcast::log::Retention;
+use crate::broadcast::moment::Moment;
 use crate::broadcast::{Broadcast, Intent, MessageId, timing};
 use crate::identity::Identity;
 use crate::lane::Lane;
@@ -173,7 +174,7 @@ impl<P: Peer> Broadcast<P> {
         }
         self.walk.empty_requests = 0;
         let silent_at = cx.now + timing::settled_after(cx);
-        if self.was_member_at(cx.now.saturating_sub(AGE_UNIT * u32::from(age))) {
+        if self.was_member_at(Moment::before(cx.now, AGE_UNIT * u32::from(age))) {
             self.walk.lost_at = self.walk.lost_at.max(silent_at);
         } else {
             // The message was published before this node joined. A joining node needs its bandwidth for the key-value
@@ -341,9 +342,9 @@ mod tests {
     /// message.
     fn walks_immediately(quiet: Duration) -> bool {
         let mut harness = Harness::new(2);
-        harness.now = harness.now + Duration::from_secs(10);
+        harness.now += Duration::from_secs(10);
         harness.nodes[0].broadcasts_mut(harness.now).send(b"t", b"news").unwrap();
-        harness.now = harness.now + quiet;
+        harness.now += quiet;
         let (broadcast, mut cx) = harness.parts(0);
         broadcast.handle_fingerprint(&mut cx, &1, 7);
         broadcast.walk.peer.is_some()

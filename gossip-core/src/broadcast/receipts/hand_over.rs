@@ -7,6 +7,7 @@ use gossip_collections::{BTreeMap, SmallVec};
 
 use crate::broadcast::bulk::MAX_ASKED;
 use crate::broadcast::message::HistoryIndex;
+use crate::broadcast::moment::Moment;
 use crate::broadcast::{Broadcast, Intent, timing};
 use crate::handoff_targets::{HandoffTargets, TargetSet};
 use crate::peer::Peer;
@@ -62,7 +63,7 @@ impl MessageHandOver {
     pub(crate) fn begin<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
         let history = &broadcast.log.history;
         let indices = history.indices();
-        let recent = Some(cx.now.saturating_sub(timing::recent(cx)));
+        let recent = Some(Moment::before(cx.now, timing::recent(cx)));
         let known = self.messages.len();
         for index in (indices.start.max(self.next_place)..indices.end).rev() {
             let Some((message, short)) = history.get(index).zip(history.short(index)) else { continue };
