@@ -9,6 +9,7 @@ mod access;
 mod addresses_in_hints_arrive;
 mod aggregates;
 mod autoscaler;
+mod clocks_restart_at_zero;
 mod counters_and_sets;
 mod counts;
 mod estimates_of_paths_do_not_slow_down;

@@ -31,6 +31,11 @@ impl Clock {
             random.between(Duration::ZERO, latest).as_micros() as i64 - self.now(shared).as_micros() as i64;
     }
 
+    /// Sets the monotonic clock to zero.
+    pub(super) fn reset(&mut self, shared: Instant) {
+        self.monotonic -= self.now(shared).as_micros() as i64;
+    }
+
     /// Stops the monotonic clock, as in a machine that sleeps.
     pub(super) fn stop(&mut self, shared: Instant) {
         self.stopped.get_or_insert(shared);

@@ -135,6 +135,9 @@ impl World<'_> {
             }
             return self.open(node, state);
         }
+        if let Action::Restart(Restart { resets_clock: true, .. }) = self.spec.events[event].action {
+            self.hosts[node].clock.reset(self.stage.now);
+        }
         let via = Meets::Contacts(&self.spec.join.via);
         // Nodes that did not run when the old snapshot was due have none.
         let Some((generation, snapshot)) = self.memories[event].snapshots.remove(&node) else {

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use gossip_core::Identity;
 use gossip_core::broadcast::{Message, MessageId};
 use gossip_core::kv::{Content, Entry, Scope, Typed, Version};
 use gossip_core::wire::ClusterKey;
 use gossip_core::wire::broadcast::ShortId;
+use gossip_core::{Identity, Instant};
 
 use super::inspect::Name;
 use crate::random::mix;
@@ -41,6 +41,7 @@ pub(super) const MAX_ADDITIONS: usize = 62;
 
 #[derive(Debug)]
 struct Sent {
+    at: Instant,
     topic: String,
     bytes: usize,
     salt: u64,
@@ -62,6 +63,7 @@ impl Ledger {
 
     pub(super) fn sent(
         &mut self,
+        now: Instant,
         key: &ClusterKey,
         id: MessageId,
         topic: &str,
@@ -74,7 +76,7 @@ impl Ledger {
         if self.numbers.insert(Name::Full(id), self.messages.len()).is_some() {
             return Err(format!("two messages have the id {id:?}"));
         }
-        self.messages.push(Sent { topic: topic.to_owned(), bytes, salt });
+        self.messages.push(Sent { at: now, topic: topic.to_owned(), bytes, salt });
         Ok(())
     }
 
@@ -94,6 +96,11 @@ impl Ledger {
         } else {
             Err(format!("delivered the message {id:?} with a changed topic or payload"))
         }
+    }
+
+    /// Returns when the message with this number was sent.
+    pub(super) fn sent_at(&self, message: usize) -> Instant {
+        self.messages[message].at
     }
 
     /// Records an accepted write. Returns its number and its key's. `value` is length and salt, `None` for a delete.

@@ -80,7 +80,11 @@ impl<L: Layer<u64>> Process<L> {
                         message.id
                     ));
                 }
+                let age = self.node.broadcasts().age(message.id);
                 let (message, hops) = (stage.ledger.check_message(message)?, message.hops);
+                if let Some(age) = age {
+                    stage.check_age(message, age)?;
+                }
                 stage.observe(&Observation::Delivered { message, node: number, hops });
             }
             Event::Kv(change) => {

@@ -25,6 +25,8 @@ use crate::trace::{Observation, Parts};
 const WALL_CLOCK_MS: u64 = 1_700_000_000_000;
 /// Maximum number of packet buffers kept for reuse.
 const SPARE_BUFFERS: usize = 1024;
+/// The time that a message may spend in links and sockets, which its reported age does not include.
+const TRANSIT_ALLOWANCE: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct Stage {
@@ -38,6 +40,8 @@ pub(crate) struct Stage {
     plan: Plan,
     /// Whether the scenario restricts the topics of some nodes.
     topics: bool,
+    /// Whether the age of each delivered message is compared with its true age.
+    checks_ages: bool,
     ids: Vec<NodeId>,
     /// Looked up only, never iterated: a run must not depend on the order.
     numbers: HashMap<NodeId, usize>,
@@ -151,6 +155,15 @@ pub(crate) enum Step {
     },
 }
 
+/// Whether a scenario restarts clocks at zero, and has no fault that hides elapsed time from a node.
+fn checks_ages(spec: &Spec) -> bool {
+    let actions = || spec.events.iter().map(|event| &event.action);
+    let hides_time =
+        |action: &Action| matches!(action, Action::Pause(_) | Action::Lag(_) | Action::Clock(_) | Action::Handicap(_));
+    actions().any(|action| matches!(action, Action::Restart(restart) if restart.resets_clock))
+        && !actions().any(hides_time)
+}
+
 impl Stage {
     pub(crate) fn new(spec: &Spec, seed: u64, trace: Trace) -> Self {
         // Ids differ by seed, because many decisions of nodes follow from them, such as the root of a broadcast tree.
@@ -165,6 +178,7 @@ impl Stage {
             ledger: Ledger::default(),
             metrics: Metrics::new(&plan),
             topics: spec.events.iter().any(|event| matches!(event.action, Action::Subscribe(_))),
+            checks_ages: checks_ages(spec),
             plan,
             numbers: ids.iter().enumerate().map(|(number, id)| (*id, number)).collect(),
             ids,
@@ -310,7 +324,16 @@ impl Stage {
 
     /// Records a broadcast message.
     pub(super) fn sent(&mut self, id: MessageId, topic: &str, bytes: usize, salt: u64) -> Result<(), String> {
-        self.ledger.sent(&self.cluster, id, topic, bytes, salt)
+        self.ledger.sent(self.now, &self.cluster, id, topic, bytes, salt)
+    }
+
+    /// Checks that a node does not consider an old message to be new. `age` is the age that the node reports.
+    pub(super) fn check_age(&self, message: usize, age: Duration) -> Result<(), String> {
+        let true_age = self.now - self.ledger.sent_at(message);
+        if self.checks_ages && true_age > age * 2 + TRANSIT_ALLOWANCE {
+            return Err(format!("reported the age {age:?} for a message that was sent {true_age:?} ago"));
+        }
+        Ok(())
     }
 
     pub(super) fn cluster(&self) -> &ClusterKey {

@@ -84,7 +84,8 @@ fn read_restart(section: &mut Section<'_>, nodes: usize, at: Duration) -> Result
         },
     };
     let up = section.optional("up").map(|field| field.positive()).transpose()?;
-    Ok(Restart { who, down, spread, state, up })
+    let resets_clock = section.optional("reset_clock").map_or(Ok(false), |field| field.boolean())?;
+    Ok(Restart { who, down, spread, state, up, resets_clock })
 }
 
 fn read_partition(section: &mut Section<'_>, nodes: usize) -> Result<Partition, ScenarioError> {

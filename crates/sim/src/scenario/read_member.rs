@@ -89,6 +89,9 @@ pub(super) fn misfit(action: &Action, member: Option<&Member>) -> Option<&'stati
         (_, None) => {
             (state == Some(State::Damaged)).then_some("`damaged` needs whole members: add the section [member]")
         }
+        (Action::Restart(Restart { resets_clock: true, .. }), Some(_)) => {
+            Some("`reset_clock` is for plain nodes: whole members get a new clock at every start")
+        }
         (Action::Work(work), Some(member)) if work.byzantine && !member.key_pairs => Some("needs member.key_pairs"),
         (Action::Operation(Operation::Rollout { renews: Renewal::Name, .. }), Some(member))
             if member.setup.contacts != Contacts::Service =>

@@ -355,6 +355,8 @@ pub(crate) struct Restart {
     pub(crate) state: State,
     /// In a crash loop: the time from each start to the next crash.
     pub(crate) up: Option<Duration>,
+    /// Whether each new process gets a monotonic clock that starts at zero.
+    pub(crate) resets_clock: bool,
 }
 
 /// State that a restarted node still has.

@@ -53,6 +53,11 @@ impl Conditions {
         }
     }
 
+    /// Returns the field of a `restart` event that restarts the clocks of plain nodes at zero, for every other seed.
+    pub(super) fn restart_clock(&self) -> &'static str {
+        if self.seed % 2 == 1 && self.member.is_empty() { ", reset_clock = true" } else { "" }
+    }
+
     /// The seed from which the conditions were drawn. Their scenario reproduces a result with the same seed.
     pub fn seed(&self) -> u64 {
         self.seed

@@ -250,7 +250,8 @@ impl Dice {
                 5 => {
                     let state = self.one_of(&["lost", "kept"]);
                     let down = 1 + self.0.below(8);
-                    format!("restart = {{ count = {}, down = \"{down}s\", state = \"{state}\" }}", some(share))
+                    let clock = drawn.restart_clock();
+                    format!("restart = {{ count = {}, down = \"{down}s\", state = \"{state}\"{clock} }}", some(share))
                 }
                 _ => {
                     let bytes = self.scale(16.0, 900.0).round();
@@ -330,6 +331,7 @@ mod tests {
             "move =",
             "tcp_only =",
             "restart",
+            "reset_clock",
             "every = \"0s\"",
             "kv =",
             "delete",

@@ -155,7 +155,8 @@ impl Run {
                 let down = self.time(1000.0, 10_000.0);
                 let state = self.dice.one_of(&["lost", "kept"]);
                 let nodes = names(nodes);
-                format!("restart = {{ nodes = {nodes}, up = {up}, down = {down}, spread = {up}, state = \"{state}\" }}")
+                let times = format!("up = {up}, down = {down}, spread = {up}");
+                format!("restart = {{ nodes = {nodes}, {times}, state = \"{state}\"{} }}", self.drawn.restart_clock())
             }
             _ => self.outage(nodes, FOR_GOOD),
         };
