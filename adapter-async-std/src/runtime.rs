@@ -55,7 +55,7 @@ impl Runtime for Reactor {
     }
 
     fn timer(&self, at: Instant) -> Alarm {
-        Alarm(async_io::Timer::at(at))
+        Alarm { timer: async_io::Timer::at(at), has_fired: false }
     }
 
     fn spawn(&self, work: Work) {
@@ -135,14 +135,42 @@ impl Stream for Connection {
     }
 }
 
-pub(crate) struct Alarm(async_io::Timer);
+pub(crate) struct Alarm {
+    timer: async_io::Timer,
+    /// `timer` is ready only once, but an alarm stays due until it is reset.
+    has_fired: bool,
+}
 
 impl Timer for Alarm {
     fn reset(&mut self, at: Instant) {
-        self.0.set_at(at);
+        self.timer.set_at(at);
+        self.has_fired = false;
     }
 
     fn poll_due(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        Pin::new(&mut self.0).poll(cx).map(|_| ())
+        if !self.has_fired {
+            ready!(Pin::new(&mut self.timer).poll(cx));
+            self.has_fired = true;
+        }
+        Poll::Ready(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn an_alarm_stays_due_until_it_is_reset() {
+        let mut alarm = Reactor::new(Arc::new(drop)).timer(Instant::now());
+        futures_lite::future::block_on(future::poll_fn(|cx| alarm.poll_due(cx)));
+
+        let cx = &mut Context::from_waker(Waker::noop());
+        assert!(alarm.poll_due(cx).is_ready());
+        alarm.reset(Instant::now() + Duration::from_secs(3600));
+        assert!(alarm.poll_due(cx).is_pending());
     }
 }
