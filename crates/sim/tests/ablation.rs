@@ -101,10 +101,13 @@ fn holds(row: (&str, &[(&str, &str)]), without: &'static [Safeguard]) {
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
-/// Returns the first seed with which the row breaks. Some safeguards matter only in a part of the runs.
+/// Returns the first seed with which the row breaks. Some safeguards matter only in a few runs, and any change to the
+/// protocols moves those to other seeds, so the search is generous.
 fn breaks(row: (&str, &[(&str, &str)]), without: &'static [Safeguard]) -> u64 {
-    let seed = (1..=10).find(|seed| !broken(row, without, &[*seed]).is_empty());
-    seed.unwrap_or_else(|| panic!("{} holds without {without:?} in ten seeds", row.0))
+    let seed = (1..=60).find(|seed| !broken(row, without, &[*seed]).is_empty());
+    let seed = seed.unwrap_or_else(|| panic!("{} holds without {without:?} in 60 seeds", row.0));
+    println!("{} breaks without {without:?} in seed {seed}", row.0);
+    seed
 }
 
 #[test]

@@ -60,6 +60,15 @@ fn only_a_member_is_asked_for_the_records_that_it_announces() {
 }
 
 #[test]
+fn a_notice_from_an_unknown_address_does_not_suppress_the_request_to_a_member() {
+    let notice = from_member(tag::NOTICES, |w| w.item(&Notice { name: 7, incarnation: 1 }));
+    let mut lab = Cluster::lab(3, &Config::lan());
+    lab.forge(STRANGER, 1, &notice).unwrap();
+    lab.forge(2, 1, &notice).unwrap();
+    assert!(tags_sent_to(&mut lab, 2).contains(&tag::RECORD_REQUEST));
+}
+
+#[test]
 fn only_a_member_gets_the_records_that_its_page_is_missing() {
     let empty_page = from_member(tag::TABLE_PAGE, |w| w.bytes(&[1, 0, 0, 0, 0]).and_then(|()| w.u32(u32::MAX)));
     assert_only_member_gets(&Config::lan(), tag::UPDATES, &empty_page);

@@ -101,6 +101,9 @@ impl<P: Peer> Membership<P> {
                 Some(index) if cx.table.row(index).incarnation >= incarnation => {}
                 // The table is full of live members, so the record would be rejected.
                 None if cx.table.live().len() >= cx.config.membership.max_members => {}
+                // Records are never requested from an unknown address. Do not mark this one as requested, because that
+                // would keep this node from requesting it from another member.
+                _ if !from.is_known() => {}
                 _ if self.lazy.should_request(
                     cx.stats,
                     cx.now,
@@ -113,7 +116,7 @@ impl<P: Peer> Membership<P> {
                 _ => {}
             }
         }
-        if !missing.is_empty() && from.is_known() {
+        if !missing.is_empty() {
             self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::RecordRequest(missing));
         }
     }
