@@ -262,8 +262,8 @@ counters! {
         broadcast_expired: "expired",
     }
     "kv_left_to_anti_entropy_total", "Keys left to anti-entropy, by reason." {
-        /// Key-value entries and deltas deferred because too many earlier writes are missing. Anti-entropy resends
-        /// them.
+        /// Key-value entries and deltas deferred because too many earlier writes are missing, or because they may have
+        /// expired while this node was paused. Anti-entropy resends them.
         kv_postponed: "gaps_before",
         /// Key-value entries left to anti-entropy because the push queue was full.
         kv_unpushed: "push_queue_full",

@@ -257,6 +257,13 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
+    /// Returns a lower bound on the time since a message was published.
+    #[cfg(feature = "kv")]
+    pub(crate) fn age_of(&self, now: Instant, id: MessageId) -> core::time::Duration {
+        let history = &self.log.history;
+        now.since(history.find(id).and_then(|index| history.published_at(index)).unwrap_or(now))
+    }
+
     /// Handles buffered messages whose wait has timed out.
     pub(super) fn handle_order_timeouts(&mut self, cx: &mut Cx<'_, P>) {
         while let Some((_, id)) = self.order.due.first().copied().filter(|(due, _)| *due <= cx.now) {
