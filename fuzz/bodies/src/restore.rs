@@ -98,7 +98,7 @@ fn go_on(node: &mut Subject, input: &mut Input<'_>) {
     _ = other.attempt(|other| other.join(now, 1));
     for _ in 0..8 {
         _ = write(node, input);
-        now = now + Duration::from_millis(50 + input.number() % 500);
+        now += Duration::from_millis(50 + input.number() % 500);
         for _ in 0..2 {
             pass_on(now, (1, node), (2, &mut other));
             pass_on(now, (2, &mut other), (1, node));
