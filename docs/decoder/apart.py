@@ -8,7 +8,7 @@ from math import inf
 
 from .reader import Malformed, Reader, check, text
 
-TAGS = {44, 45, 46, 47, *range(56, 62), *range(67, 74), *range(80, 84), *range(98, 104)}
+TAGS = {44, 45, 46, 47, *range(56, 63), *range(67, 74), *range(80, 84), *range(98, 104)}
 STATUSES = ["confirms", "supplies", "question", "confirmed", "doubtful"]
 FATES = ["gone", "held", "dropped", "unknown"]
 
@@ -187,6 +187,9 @@ def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
             yield "kv_doubting"
         case 61:
             yield from inquiry(r)
+        case 62:
+            r.rest()
+            yield "kv_absent"
         case 67:
             yield f"cluster flags={r.number(1)} id=0x{r.take(8).hex()}"
         case 68:

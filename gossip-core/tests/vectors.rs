@@ -19,7 +19,7 @@ use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, section_siz
 use gossip_core::{Identity, NodeId, Peer};
 
 /// All tags of this version.
-const TAGS: [u8; 80] = [
+const TAGS: [u8; 81] = [
     tag::PING,
     tag::ACK,
     tag::PING_REQUEST,
@@ -65,6 +65,7 @@ const TAGS: [u8; 80] = [
     tag::KV_JOINING,
     tag::KV_DOUBTING,
     tag::KV_INQUIRY,
+    tag::KV_ABSENT,
     tag::BODY_WANT,
     tag::BODY_HAVE,
     tag::BODY_GET,

@@ -2,7 +2,7 @@
 
 use super::contact_check::{ContactCheck, Heard};
 use super::contacts::Contacts;
-use super::initial_sync::InitialSync;
+use super::initial_sync::{InitialSync, restart_discovery_time};
 use crate::event::Event;
 use crate::node::Node;
 use crate::peer::Peer;
@@ -14,6 +14,9 @@ use crate::time::{Instant, earliest};
 /// A node with no contact other than itself becomes a cluster of one, after a short delay that lets former peers find
 /// it. A node whose contacts are all unresponsive is not ready while it is alone. If its only peers are other new
 /// nodes, it waits up to `membership.join_timeout` for a contact to respond.
+///
+/// Members without a key-value store are skipped. If no other live member has a store, the node becomes ready with only
+/// its own keys, even if a member that is down has others.
 #[derive(Debug)]
 pub struct Readiness<P> {
     initial_sync: InitialSync,
@@ -26,11 +29,8 @@ impl<P: Peer> Readiness<P> {
     /// Starts tracking readiness. Restore the node's state before you call this.
     pub fn new(node: &Node<P>, now: Instant) -> Self {
         let mut readiness = Self::for_member(node, true, now);
-        let config = &node.config().membership;
-        readiness.contact_check.contact_timeout = config.join_timeout;
-        // Other members do not notice a quick restart, so they make no special effort to find this node again. Allow
-        // time for one of them to reach it with a regular probe, and then to sync the member list.
-        readiness.initial_sync.sole_contact_wait = (config.probe_interval + config.effective_sync_interval()) * 2;
+        readiness.contact_check.contact_timeout = node.config().membership.join_timeout;
+        readiness.initial_sync.sole_contact_wait = restart_discovery_time(node);
         readiness
     }
 

@@ -36,6 +36,13 @@ const MEMBERS_SENT_WHEN_BUSY: usize = 8;
 const MAX_SMALL_TABLE_SIZE: u64 = 64;
 
 impl<P: Peer> Membership<P> {
+    /// Pings a member only to receive the sections that are piggybacked on its ack.
+    #[cfg(feature = "kv")]
+    pub(crate) fn ping_for_state(&mut self, cx: &mut Cx<'_, P>, member: MemberIndex) {
+        let to = Target::member(cx.table, member);
+        self.intents.push(cx.stats, to, Intent::Ping { number: cx.rng.u32(), promise: 0 });
+    }
+
     pub(super) fn handle_ping(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, ping: Ping) {
         self.answer_ping(cx, from, ping);
         self.record_incoming_ping(cx, from, ping);

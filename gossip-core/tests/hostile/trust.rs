@@ -71,6 +71,7 @@ fn samples(sender: Identity) -> Vec<(u8, Vec<u8>)> {
         (tag::BODY_ORDER, &[7, 7, 7, 7, 0, 1]),
         (tag::BODY_SPAN, &[7, 7, 7, 7, 0, 1]),
         (tag::KV_JOINING, &[]),
+        (tag::KV_ABSENT, &[]),
         (tag::PROGRESS, &[100]),
         (tag::AVERAGE_ASK, &[]),
         (tag::AVERAGE_ANSWER, &[]),
@@ -166,6 +167,14 @@ fn a_member_cannot_use_another_members_links_or_transfers() {
     let mut lab = lab(&Config::lan());
     let tags = [tag::LINK, tag::PUSH, tag::MESSAGE_RECEIPT, tag::FLOW_QUESTION, tag::BODY_WANT, tag::BODY_STATUS];
     assert_eq!(effective_tags(&mut lab, node(2), 3, |tag| tags.contains(&tag)), [0_u8; 0]);
+}
+
+#[test]
+fn only_the_current_run_of_a_member_can_announce_that_it_has_no_store() {
+    let mut lab = lab(&Config::lan());
+    let earlier_run = Identity::new(node(2).id, node(2).generation - 1);
+    assert_eq!(effective_tags(&mut lab, earlier_run, 2, |tag| tag == tag::KV_ABSENT), [0_u8; 0]);
+    assert_eq!(effective_tags(&mut lab, node(2), 2, |tag| tag == tag::KV_ABSENT), [tag::KV_ABSENT]);
 }
 
 #[test]

@@ -52,6 +52,7 @@ pub(super) fn of<P: Peer + Display>(tag: u8, body: &[u8], names: Names<'_>) -> V
         }),
         tag::KV_JOINING => Some(vec!["kv_joining".into()]),
         tag::KV_DOUBTING => Some(vec!["kv_doubting".into()]),
+        tag::KV_ABSENT => Some(vec!["kv_absent".into()]),
         tag::KV_INQUIRY => Inquiry::read(body).ok().map(inquiry),
         tag::BODY_STATUS..=tag::BODY_SPAN => streamed::Section::read(tag, body).ok().map(of_bodies),
         tag::CLUSTER => <&[u8; 9]>::try_from(body).ok().map(|body| {

@@ -151,6 +151,8 @@ impl<P: Peer> Table<P> {
             } else {
                 self.row_mut(index).knows_me = false;
                 self.state_mut(index).take_profile();
+                #[cfg(feature = "kv")]
+                self.set_storeless(index, false);
             }
         }
         let known = self.row(index);
@@ -331,6 +333,12 @@ impl<P: Peer> Table<P> {
     #[cfg(feature = "broadcast")]
     pub(crate) fn record_knows_me(&mut self, index: MemberIndex) {
         self.row_mut(index).knows_me = true;
+    }
+
+    /// Records whether a member runs without a key-value store.
+    #[cfg(feature = "kv")]
+    pub(crate) fn set_storeless(&mut self, index: MemberIndex, is_storeless: bool) {
+        self.row_mut(index).is_storeless = is_storeless;
     }
 
     /// Whether the row still belongs to this generation of a member, and the member is live.

@@ -91,6 +91,9 @@ pub(crate) struct Row<P> {
     /// of the full identity.
     pub(in crate::membership) knows_me: bool,
     pub(in crate::membership) frames: Frames,
+    /// Whether this generation of the member has announced that it has no key-value store.
+    #[cfg(feature = "kv")]
+    pub(crate) is_storeless: bool,
 }
 
 const _: () = assert!(size_of::<Option<Row<u64>>>() <= 64);
@@ -110,6 +113,8 @@ impl<P: Peer> Row<P> {
             status,
             knows_me: false,
             frames: Frames::Unheard,
+            #[cfg(feature = "kv")]
+            is_storeless: false,
         }
     }
 
