@@ -1,4 +1,4 @@
-"""Measures the tokio adapter beside memberlist, foca, chitchat, iroh-gossip and gossipsub, and the agent beside Serf.
+"""Measures the adapters beside memberlist, foca, chitchat, iroh-gossip and gossipsub, and the agent beside Serf.
 
 Each member is a process. The clusters of all sides run at the same time, in a new network namespace that has only the
 loopback device. They take turns for messages and keys. docs/benchmarks.md describes the settings and the rows.

@@ -40,6 +40,7 @@ SIDES = [
     SERF,
     Side("gossip-encrypted", "peer-gossip", Ability.ALL, variables={"ENCRYPT": "1"}),
     Side("iroh-gossip", "peer-iroh-gossip", Ability.MESSAGES | Ability.STREAMS),
+    Side("gossip-libp2p", "peer-gossip-libp2p", Ability.ALL),
     # gossipsub finds no peers by itself. Its mesh aims at six.
     Side("gossipsub", "peer-gossipsub", Ability.MESSAGES | Ability.STREAMS, contacts=6),
 ]
