@@ -10,7 +10,7 @@ tests_long() {
     # Each seed of the 200 members behind NAT takes 100 s.
     GOSSIP_SEEDS=$(size 1 10) GOSSIP_LONG=1 tests --no-fail-fast --tests -- --include-ignored \
         --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print} \
-        --skip={size::a_member_among,mixed_versions::,upgrade::write,month::,turnover_stays_flat::a_job}
+        --skip={size::a_member_among,mixed_versions::,upgrade::write,month::,turnover_stays_flat::a_job,members_in_random_swarms}
 }
 
 # 1 000 members need at most 1 GiB (and 30 s, in timed runs), and the same seed gives the same bytes.
@@ -80,6 +80,11 @@ random_members() {
 random_tasks() {
     build_binary
     "$gossip" sim random --no-shrink --lasting --members --seeds "$(seeds 100 2000)"
+}
+
+# Real libp2p swarms. Their timers cannot run in virtual time, so this part must not run at a low priority.
+random_swarms() {
+    GOSSIP_SWARM_SEEDS=$(seeds 60 300) tests --test adapter random::members_in_random_swarms -- --ignored --nocapture
 }
 
 layers_committees() {

@@ -4,6 +4,7 @@ mod conformance;
 mod interop;
 mod loopback;
 mod mesh;
+mod random;
 mod same_application;
 mod swarms;
 
