@@ -261,7 +261,8 @@ impl<P: Peer> Broadcast<P> {
     #[cfg(feature = "kv")]
     pub(crate) fn age_of(&self, now: Instant, id: MessageId) -> core::time::Duration {
         let history = &self.log.history;
-        now.since(history.find(id).and_then(|index| history.published_at(index)).unwrap_or(now))
+        let published_at = history.find(id).and_then(|index| history.published_at(index));
+        published_at.map(|moment| moment.age(now)).unwrap_or_default()
     }
 
     /// Handles buffered messages whose wait has timed out.
