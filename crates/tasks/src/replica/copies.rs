@@ -2,7 +2,7 @@
 //!
 //! See [`crate::task`] for keepers and replicas.
 
-use gossip_core::{Instant, Node, NodeId, Peer, Status};
+use gossip_core::{Identity, Instant, Node, NodeId, Peer, Status};
 
 use crate::replica::placement::KEEPERS;
 use crate::replica::synced::Missing;
@@ -45,6 +45,13 @@ pub(crate) enum CopyResponse {
 }
 
 impl Record {
+    /// Records whether `member` has the current state. Does nothing unless it is one of the `other_keepers`.
+    pub(crate) fn set_has_copy(&mut self, other_keepers: &[Identity], member: NodeId, has_copy: bool) {
+        if let Some(index) = other_keepers.iter().position(|keeper| keeper.id == member) {
+            self.synced.set(index, has_copy);
+        }
+    }
+
     /// Records that a keeper has no copy of this record.
     pub(crate) fn mark_copy_missing(&mut self, keeper: NodeId, now: Instant, reason: MissingReason) {
         let is_refused = reason == MissingReason::Refused;
@@ -91,13 +98,14 @@ impl Tasks {
         let is_stored = response == CopyResponse::Stored;
         let is_keeper = self.cluster.replica_set(id.origin.id).iter().any(|other| other.id == keeper);
         let now = self.now;
-        let status = self.store.change_missing_copies(id, |record| {
+        let status = self.store.change_copies(id, |record, other_keepers| {
             if is_stored {
                 record.missing_copies.retain(|missing| missing.keeper != keeper || missing.is_refused);
             } else if is_keeper {
                 record.mark_copy_missing(keeper, now, MissingReason::Refused);
             }
             let holds = is_stored && record.missing_copies.iter().all(|missing| missing.keeper != keeper);
+            record.set_has_copy(other_keepers, keeper, holds);
             (record.has_ended(), holds)
         });
         if status.is_none_or(|(has_ended, _)| has_ended) {
@@ -105,7 +113,6 @@ impl Tasks {
         }
 
         let Some((_, holds)) = status else { return };
-        self.store.set_has_copy(id, keeper, holds);
         if holds && is_keeper {
             self.confirm_unstarted(keeper, id);
             // A draining member asks whether the replica is staying. A replica without memory sends its rejection

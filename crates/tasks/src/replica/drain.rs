@@ -189,7 +189,7 @@ impl Tasks {
         if is_owner_already || self.is_owner(id) && self.replica.drain.has_closed_queues {
             // The next owner starts tasks without a claim.
             self.store.change(id, |record| record.claims = None);
-            self.store.set_has_copy(id, holder, true);
+            self.store.change_copies(id, |record, other_keepers| record.set_has_copy(other_keepers, holder, true));
             self.queue_message(holder, &Message::Unstarted(id), Sent::FireAndForget);
         }
     }

@@ -163,7 +163,7 @@ impl Tasks {
         let mut is_new_state = true;
         let mut is_accepted = true;
         self.add_holder(id, from);
-        let was_stored = self.store.change_missing_copies(id, |local| {
+        let was_stored = self.store.change_copies(id, |local, _| {
             local.is_from_disk = false;
             local.missing_copies.retain(|missing| missing.keeper != from);
         });
@@ -184,11 +184,12 @@ impl Tasks {
 
         // If the local record now has the received state, the sender needs no copy of it. If this member has only just
         // learned that state, other keepers may still lack it, so the record is forwarded.
-        let has_received_state = self.store.get(id).map(|local| local.state == received_state);
-        if has_received_state == Some(true) {
-            self.store.set_has_copy(id, from, true);
-        }
-        if is_new_state && has_received_state.is_some() {
+        let stored = self.store.change_copies(id, |local, other_keepers| {
+            if local.state == received_state {
+                local.set_has_copy(other_keepers, from, true);
+            }
+        });
+        if is_new_state && stored.is_some() {
             self.forward_record(id);
             self.request_successor_drain_status(id.origin.id);
         }
@@ -295,7 +296,9 @@ impl Tasks {
 
     /// [Merges](crate::rules::merge) another record of a task into the local one. Returns whether that has changed.
     pub(crate) fn merge_record(&mut self, id: TaskId, received: Record) -> bool {
-        self.add_holders(id, received.holders.iter());
+        if !received.holders.is_empty() {
+            self.add_holders(id, received.holders.iter());
+        }
         if let Some(retry) = received.retried_as() {
             self.link_retry(id, retry);
         }
