@@ -256,7 +256,9 @@ impl DataDir {
         let hint = "remove it: the agent gets the identity of its cluster again when it joins";
         let damaged = |reason| Error::damaged(&self.folder.join(CLUSTER), reason).hint(hint);
         let id = id.ok_or_else(|| damaged("it does not have 16 hexadecimal digits"))?;
-        match mark::read(&self.folder.join(CLUSTER_MARK)).map_err(|error| error.hint("remove it: it is only a copy"))? {
+        match mark::read(&self.folder.join(CLUSTER_MARK))
+            .map_err(|error| error.hint_if_damaged("remove it: it is only a copy"))?
+        {
             Some(copy) if copy != id.to_be_bytes() => Err(damaged("it differs from its copy in cluster.mark")),
             _ => Ok(Some(id)),
         }

@@ -45,6 +45,11 @@ impl Error {
         Self { hint: Some(hint.to_string()), ..self }
     }
 
+    /// Sets advice that discards data. An I/O error keeps its own advice, because the file may be intact.
+    pub(crate) fn hint_if_damaged(self, hint: impl fmt::Display) -> Self {
+        if self.kind == ErrorKind::Damaged { self.hint(hint) } else { self }
+    }
+
     pub(crate) fn damaged(path: &Path, reason: impl fmt::Display) -> Self {
         Self::new(ErrorKind::Damaged, path, format!("{} is damaged: {reason}", path.display()))
     }
@@ -56,6 +61,10 @@ impl Error {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge => {
                 Self::new(ErrorKind::Full, path, message).hint("make room on the disk of the data directory")
             }
+            io::ErrorKind::PermissionDenied => Self::new(ErrorKind::Io, path, message).hint(
+                "the data directory must be one that the agent may write to: check the owner and mode of the directory \
+                 and all its files, for example after a run or a copy as root",
+            ),
             _ if cfg!(unix) && error.raw_os_error() == Some(EMFILE) => {
                 Self::new(ErrorKind::Io, path, message).hint("raise the limit of open files, as by `ulimit -n 8192`")
             }

@@ -33,7 +33,8 @@ pub fn read(folder: &Path) -> Result<Vec<(NodeId, Vec<u8>)>, Error> {
         }
         return Ok(Vec::new());
     }
-    let sums = mark::read::<16>(&folder.join(MARK)).map_err(|error| error.hint("remove it: it only has checksums"))?;
+    let sums = mark::read::<16>(&folder.join(MARK))
+        .map_err(|error| error.hint_if_damaged("remove it: it only has checksums"))?;
     let sum = checksum(&[&bytes]);
     if sums.is_some_and(|sums| !sums.starts_with(&sum) && !sums.ends_with(&sum)) {
         return Err(Error::damaged(&path, "its checksum does not match").hint(HINT));

@@ -54,8 +54,9 @@ impl Log {
             }
             return Ok((log, None));
         };
-        let marked = mark::read::<24>(&mark_file)
-            .map_err(|error| error.hint("remove it: the log is then read without knowing how long it was"))?;
+        let marked = mark::read::<24>(&mark_file).map_err(|error| {
+            error.hint_if_damaged("remove it: the log is then read without knowing how long it was")
+        })?;
         let synced = marked.and_then(|marked| {
             let (len, head) = marked.split_first_chunk()?;
             let len = usize::try_from(u64::from_be_bytes(*len)).unwrap_or(usize::MAX);

@@ -74,6 +74,29 @@ fn read_with(files: &[(PathBuf, Vec<u8>)], name: &Path, bytes: &[u8]) -> Result<
     })
 }
 
+/// Permissions do not apply to root, so a directory stands in for a file that cannot be read.
+#[test]
+fn unreadable_file_gets_no_advice_to_discard_data() {
+    let mut files = files();
+    files.extend([("inbox".into(), b"00\n".into()), ("inbox.mark".into(), Vec::new())]);
+    let mut refused = Vec::new();
+    for (name, _) in files.iter().filter(|(name, _)| name.extension().is_some_and(|it| it == "mark")) {
+        let folder = tempfile::tempdir().unwrap();
+        fs::create_dir_all(folder.path().join(name)).unwrap();
+        fs::create_dir_all(folder.path().join("tasks")).unwrap();
+        for (path, bytes) in files.iter().filter(|(path, _)| path != name) {
+            fs::write(folder.path().join(path), bytes).unwrap();
+        }
+
+        let error = read(folder.path()).err().or_else(|| gossip_store::inbox::read(folder.path()).err());
+        let Some(error) = error.filter(|error| error.path.ends_with(name)) else { continue };
+        let hint = error.hint.unwrap();
+        assert!(["backup", "remove", "away"].iter().all(|word| !hint.contains(word)), "{}: {hint}", name.display());
+        refused.push(name);
+    }
+    assert!(refused.len() >= 5, "{refused:?}");
+}
+
 #[test]
 fn file_corruption_is_reported_or_harmless() {
     let count = std::env::var("GOSSIP_DAMAGES").map_or(1, |count| count.parse().unwrap());

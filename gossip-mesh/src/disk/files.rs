@@ -24,6 +24,7 @@ const TASKS: &str = "tasks";
 /// The file with the access list and the key of the cluster.
 #[cfg(feature = "encryption")]
 const ACCESS: &str = "access";
+const CHECK_OWNER: &str = "check that the agent's user may read and write the data directory and all its files";
 
 /// The open files of a member. Each has a lock of its own, so that a slow one delays no other.
 #[derive(Debug)]
@@ -48,7 +49,9 @@ impl Files {
         let (tasks, saved) = Part::open(folder, TASKS).map_err(failure)?;
         let (committee, logged) = Log::open(folder).map_err(failure)?;
         let before = Seen::read(folder).map_err(|error| {
-            Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", folder.display())).with_source(error)
+            Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", folder.display()))
+                .hint(CHECK_OWNER)
+                .with_source(error)
         })?;
         let seen = Some(SeenFile { folder: folder.into(), before, file: None, has_failed: false });
         let read = |batch: gossip_store::Batch| Batch { stamp: batch.generation, bytes: batch.writes };
@@ -103,9 +106,9 @@ impl Files {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             Ok(bytes) if bytes.is_empty() => Err(Error::new(ErrorKind::Disk, format!("{} is empty", path.display()))
                 .hint("restore it from a backup, or remove it and start with an open invite")),
-            read => {
-                read.map_err(|error| Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", path.display())))
-            }
+            read => read.map_err(|error| {
+                Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", path.display())).hint(CHECK_OWNER)
+            }),
         }
     }
 

@@ -119,7 +119,8 @@ impl Journal {
     pub(crate) fn open(folder: &Path) -> Result<(Self, Option<u64>), Error> {
         let path = folder.join(JOURNAL_FILE);
         let mark_path = folder.join(MARK_FILE);
-        let marked_number = mark::read(&mark_path).map_err(|error| error.hint(RECOVERY_HINT))?.map(u64::from_be_bytes);
+        let marked_number =
+            mark::read(&mark_path).map_err(|error| error.hint_if_damaged(RECOVERY_HINT))?.map(u64::from_be_bytes);
         create_or_migrate(folder, marked_number)?;
 
         let last_synced = marked_number.unwrap_or(0);
