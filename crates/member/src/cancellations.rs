@@ -2,7 +2,7 @@
 //!
 //! A task counts as cancelled once its owner has ended it and this member has persisted that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_core::{Instant, Node, Peer};
@@ -12,6 +12,8 @@ use gossip_tasks::{Record, TaskId, Tasks};
 const QUERY_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time to wait for the owner. A failed owner is replaced sooner than this.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time between two attempts to cancel the tasks of an expelled member.
+const ENFORCE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The reason why a task may still run after [`Services::cancel_task`](crate::Services::cancel_task).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +36,9 @@ pub(crate) struct Cancellations {
     open: BTreeMap<TaskId, Cancellation>,
     /// Cancellations whose outcome is known and is waiting to be persisted.
     completed: Vec<(TaskId, Result<(), CancelError>)>,
+    /// The tasks whose cancellation is repeated until they have ended, and when that is next due.
+    enforced: BTreeSet<TaskId>,
+    enforce_at: Option<Instant>,
 }
 
 impl Cancellations {
@@ -42,6 +47,17 @@ impl Cancellations {
         tasks.fetch(node, now, id);
         self.open.entry(id).or_insert(Cancellation { query_at: now + QUERY_INTERVAL, deadline: now + OWNER_TIMEOUT });
         self.check(tasks, id);
+    }
+
+    /// Cancels tasks that this member holds, without a deadline and without reporting an outcome. A single request may
+    /// be lost, for example while this member takes an expelled machine for the owner.
+    pub(crate) fn enforce<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant, ids: &[TaskId]) {
+        self.enforced.extend(ids);
+        self.enforced.retain(|id| tasks.get(*id).is_some_and(|record| !record.has_ended()));
+        for id in &self.enforced {
+            tasks.cancel(node, now, *id);
+        }
+        self.enforce_at = (!self.enforced.is_empty()).then(|| now + ENFORCE_INTERVAL);
     }
 
     /// Completes a cancellation if its task has ended or is unknown to all members.
@@ -54,6 +70,10 @@ impl Cancellations {
     }
 
     pub(crate) fn handle_timeout<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
+        if self.enforce_at.is_some_and(|at| at <= now) {
+            self.enforce(tasks, node, now, &[]);
+        }
+
         let due: Vec<TaskId> = self.open.iter().filter(|(_, it)| it.query_at <= now).map(|(id, _)| *id).collect();
         for id in due {
             self.check(tasks, id);
@@ -71,7 +91,7 @@ impl Cancellations {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.open.values().map(|cancel| cancel.query_at).min()
+        self.open.values().map(|cancel| cancel.query_at).chain(self.enforce_at).min()
     }
 
     pub(crate) fn has_outcome(&self) -> bool {

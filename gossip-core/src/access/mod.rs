@@ -36,6 +36,7 @@ mod card;
 mod crypto;
 mod error;
 mod exchange;
+mod expulsions;
 mod fetch;
 mod invite;
 mod list;

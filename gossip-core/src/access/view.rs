@@ -49,6 +49,12 @@ impl View {
         self.list.head.number
     }
 
+    /// Returns when the member's access list was signed, as a Unix time in milliseconds by the admin's clock. An invite
+    /// that expires before this time is refused.
+    pub fn signed_ms(&self) -> u64 {
+        u64::from(self.list.head.date) * 1000
+    }
+
     pub(super) fn lists(&self) -> impl Iterator<Item = &List> + Clone {
         core::iter::once(&self.list).chain(&self.rivals)
     }

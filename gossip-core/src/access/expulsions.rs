@@ -1,0 +1,48 @@
+//! Determines which expulsions are new to a node, which may have skipped the lists that made them.
+//!
+//! A list names the members that earlier changes have expelled, but not their generations, and a new invite readmits a
+//! member without a new list. So the list alone cannot tell the work of an expelled member from the work that it has
+//! done since its readmission. The moment at which a node learns of the expulsion can: until then, the node had an
+//! older key, so all that it has from that member was made without the new invite.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use super::card::Card;
+use super::list::List;
+use super::state::Access;
+use crate::identity::NodeId;
+use crate::peer::Peer;
+
+impl<P: Peer> Access<P> {
+    /// Returns the list that this node had before its key changed, unless it has already been taken.
+    pub(crate) fn take_replaced_list(&mut self) -> Option<ReplacedList> {
+        self.replaced.take().map(ReplacedList)
+    }
+
+    /// Returns the other members that were expelled after `replaced`, and that are not known to have been readmitted.
+    /// `cards_of` returns a member's cards (certificates).
+    pub(crate) fn expelled_since(
+        &self,
+        ReplacedList(replaced): &ReplacedList,
+        cards_of: impl Fn(NodeId) -> Vec<Card>,
+    ) -> BTreeSet<NodeId> {
+        let Some(current) = self.list() else { return BTreeSet::new() };
+        let known: BTreeSet<NodeId> = replaced.body.all_expelled().collect();
+        let latest: BTreeSet<NodeId> = current.body.expelled.iter().map(|member| member.id).collect();
+        let has_skipped_list = current.head.number.abs_diff(replaced.head.number) != 1;
+
+        let is_new = |id: &NodeId| {
+            let cards = cards_of(*id);
+            let is_admitted_by =
+                |list: &List| cards.iter().any(|it| list.admits(&it.entry) && it.is_valid(&self.realm));
+            // A member that both lists name may have been readmitted and expelled again in between.
+            let is_expelled_again = || (has_skipped_list || latest.contains(id)) && is_admitted_by(replaced);
+            (!known.contains(id) || is_expelled_again()) && !is_admitted_by(current)
+        };
+        current.body.all_expelled().filter(|id| *id != self.card.member()).filter(is_new).collect()
+    }
+}
+
+/// An access list that a later one has replaced.
+pub(crate) struct ReplacedList(List);
