@@ -33,6 +33,9 @@ mod task_handoff;
 pub use cancellations::CancelError;
 pub use disk::{Batch, DiskStats, File, Pieces, Stored, Write};
 pub use gossip_core::lifecycle::{ContactFault, ContactTrouble, Contacts};
+#[cfg(feature = "access")]
+#[doc(hidden)]
+pub use health::access::explain_refusal;
 #[doc(hidden)]
 pub use health::keys::advice_on_full_store;
 pub use health::limit::Limit;

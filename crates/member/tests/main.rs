@@ -2,6 +2,7 @@
 
 mod support;
 
+mod advice;
 mod contacts;
 mod delivery;
 mod disk;

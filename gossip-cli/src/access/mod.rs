@@ -21,6 +21,9 @@ use crate::exit::Failure;
 use crate::mesh_error::failure;
 use crate::{digits, output, secret, socket};
 
+/// The difference between the clocks of two admin machines that causes no warning.
+const MAX_CLOCK_SKEW_MS: u64 = 60_000;
+
 /// The state of an agent's access.
 struct Present {
     access: Access,
@@ -54,9 +57,24 @@ impl Present {
 
     fn new_invite(&self, admin: &Admin, lifetime: Option<Duration>) -> Result<Invite, Failure> {
         let expires_ms = lifetime.map(|lifetime| unix_ms().saturating_add(millis(lifetime)));
+        if expires_ms.is_some() {
+            self.warn_of_postdated_list();
+        }
         let mut invite = with_note(admin.invite(&self.view, expires_ms, &*random()?).map_err(refused)?);
         invite.contacts.clone_from(&self.access.contacts);
         Ok(invite)
+    }
+
+    /// Members judge an invite's expiry by the date of their access list as well as by their clocks.
+    fn warn_of_postdated_list(&self) {
+        let lead_ms = self.view.signed_ms().saturating_sub(unix_ms());
+        if lead_ms > MAX_CLOCK_SKEW_MS {
+            output::warn(&format!(
+                "the access list is dated {} in the future, so members may refuse this invite as expired; if this \
+                 machine's clock is correct, run `gossip rotate --admin FILE` to renew the list's date",
+                span(lead_ms)
+            ));
+        }
     }
 }
 

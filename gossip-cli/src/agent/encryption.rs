@@ -1,8 +1,9 @@
-//! Warns of mistakes that leave a cluster without encryption, or with its old key.
+//! Warns of mistakes that leave a cluster without encryption or with its old key, or that mix two clusters.
 
 use std::path::Path;
 
-use gossip_core::Keyring;
+use gossip_core::{KeyId, Keyring};
+use gossip_mesh::access::{CHANGED_CLUSTER, InviteId};
 use gossip_mesh::{Invite, Mesh};
 
 use crate::config::Change;
@@ -10,6 +11,39 @@ use crate::exit::Failure;
 
 /// An empty file in the data directory of an agent that encrypts.
 const MARK: &str = "encrypted";
+const UNRELATED_KEYRING: &str = "the new keyring shares no key with the previous one. If it belongs to another \
+    cluster, this member copies its data into that cluster unless their labels differ. To undo a mistake, stop the \
+    member and move its data directory away before you give it its own keyring or invite again";
+
+/// The credentials that an agent had before a reload.
+pub(super) struct Credentials {
+    invite: Option<InviteId>,
+    /// The lines of the keyring. `None` stands for `unsealed`.
+    keys: Vec<Option<KeyId>>,
+}
+
+impl Credentials {
+    pub(super) fn of(mesh: &Mesh) -> Self {
+        Self {
+            invite: mesh.access_status().map(|status| status.invite),
+            keys: mesh.handle().inspect(|node, _| node.keyring().into_iter().flat_map(Keyring::ids).collect()),
+        }
+    }
+
+    /// Returns a warning if the agent's new credentials may belong to another cluster. The log has it too.
+    pub(super) fn warn_of_other_cluster(&self, mesh: &Mesh) -> Option<String> {
+        if let Some(status) = mesh.access_status() {
+            // The member logs this itself, because it also applies to a restart.
+            return (status.has_changed_cluster && self.invite != Some(status.invite)).then(|| CHANGED_CLUSTER.into());
+        }
+        let keys = Self::of(mesh).keys;
+        if self.keys.is_empty() || self.keys.iter().any(|key| keys.contains(key)) {
+            return None;
+        }
+        tracing::warn!("{UNRELATED_KEYRING}");
+        Some(UNRELATED_KEYRING.into())
+    }
+}
 
 /// Notes in the data directory whether the agent encrypts, and reports a key that is missing since the last run.
 pub(super) fn check_data_dir(mesh: &Mesh, data_dir: Option<&Path>) {

@@ -1,9 +1,9 @@
-//! What agents report and log around an expulsion.
+//! What agents report and log around access changes.
 
 use std::fs;
 
 use super::{Cluster, start};
-use crate::support::{Agent, Site};
+use crate::support::{Agent, Site, gossip};
 
 fn wait_for_log(agent: &Agent, text: &str) {
     agent.poll(text, |agent| agent.log().contains(text).then_some(()));
@@ -51,4 +51,54 @@ fn outdated_list_is_reported_together_with_an_expiring_invite() {
     let diskless = site.start("b", &["--invite-file", &site.file("a.invite", invite)]);
     diskless.run(&["status", "--ready"]).ok();
     assert!(["access", "invite"].iter().all(|kind| problem_kinds(&diskless).contains(&kind.to_string())));
+}
+
+#[test]
+fn key_that_cannot_be_saved_is_a_warning() {
+    let Some(cluster) = Cluster::bootstrap(Site::new(), "127.0.43.15") else { return };
+    let founder = &cluster.founder;
+    cluster.run(&["rotate"]).ok();
+    let obstacle = cluster.site.path("a").join("access.new");
+    founder.poll("no write is in progress", |_| fs::create_dir(&obstacle).ok());
+
+    cluster.run(&["rotate"]).ok();
+    founder.poll("it is reported", |founder| (problem_kinds(founder) == ["disk"]).then_some(()));
+    assert!(founder.run(&["status"]).ok().stdout.contains("the cluster key cannot be saved"));
+}
+
+#[test]
+fn reload_warns_of_another_clusters_invite_but_not_of_an_adoption() {
+    let Some(cluster) = Cluster::bootstrap(Site::new(), "127.0.43.16") else { return };
+    let founder = &cluster.founder;
+    let reload = |invite: String| {
+        cluster.site.file("a.invite", invite);
+        founder.run(&["reload"]).ok().stderr
+    };
+    let key = |name| cluster.site.arg(name);
+
+    assert_eq!(reload(cluster.run(&["invite"]).ok().stdout), "");
+    assert_eq!(reload(founder.run(&["invite", "--adopt", "--admin", &key("new.key")]).ok().stdout), "");
+    assert!(!founder.log().contains("another admin"));
+
+    let foreign = gossip(&["invite", "--new", "127.0.43.17", "--admin", &key("other.key")]).ok().stdout;
+    assert!(reload(foreign).contains("warning: the invite is from another admin"));
+    wait_for_log(founder, "another admin");
+    assert_eq!(founder.run(&["reload"]).ok().stderr, "");
+}
+
+#[test]
+fn reload_warns_of_an_unrelated_keyring() {
+    let site = Site::new();
+    let [first, second] = ["first", "second"].map(|name| {
+        gossip(&["keygen", &site.arg(name)]).ok();
+        fs::read_to_string(site.path(name)).unwrap()
+    });
+    let agent = site.start("a", &["--keyring", &site.arg("first")]);
+    let warns = |keyring: &str| {
+        fs::write(site.path("first"), keyring).unwrap();
+        agent.run(&["reload"]).ok().stderr.contains("shares no key")
+    };
+
+    assert!(!warns(&format!("{second}{first}")) && !warns(&second));
+    assert!(warns(&first));
 }

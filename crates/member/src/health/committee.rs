@@ -34,8 +34,14 @@ pub(crate) fn lost<P: Peer>(
 
     let message =
         format!("the committee cannot decide, and needs a restore: the logs of {} are lost", names(node, &gone));
-    let next = "run `gossip snapshot save FILE` at a remaining seat, then `gossip snapshot restore FILE`; \
-                docs/backup.md has the steps";
+    let next = if gone.len() < seats.len() {
+        "run `gossip snapshot save FILE` at a remaining seat, then `gossip snapshot restore FILE`; \
+         docs/backup.md has the steps"
+    } else {
+        "no seat has the agreed keys: recover them from a copy of a seat's committee.log or from an earlier snapshot; \
+         only if neither exists, `gossip delete _committee` discards them, so that you can bootstrap a new committee; \
+         docs/backup.md has the steps"
+    };
     Some(Problem::failure(Kind::CommitteeReadOnly, Some(since), message, next))
 }
 

@@ -8,6 +8,7 @@ use gossip_core::{Event, Instant, Node, Peer};
 
 use super::partition::Partition;
 use super::{Kind, Problem, count};
+use crate::disk::WriteFailure;
 
 /// Time for which a loss of messages is reported.
 const LOSS_REPORT_TTL: Duration = Duration::from_secs(300);
@@ -40,6 +41,8 @@ pub(crate) struct EventProblems<P> {
     pub(crate) reload_refused_at: Option<Instant>,
     /// Since when this member has run without a key although its data directory was used with one.
     pub(crate) unencrypted_since: Option<Instant>,
+    /// Why the cluster key could not be saved.
+    pub(crate) unsaved_key: Option<WriteFailure>,
     /// The reasons why packets cannot reach contacts, by the contact's name.
     pub(crate) obstacles: BTreeMap<String, String>,
 }
@@ -52,6 +55,7 @@ impl<P> Default for EventProblems<P> {
             partition: None,
             reload_refused_at: None,
             unencrypted_since: None,
+            unsaved_key: None,
             obstacles: BTreeMap::new(),
         }
     }
@@ -96,7 +100,7 @@ impl<P: Peer> EventProblems<P> {
             Problem::warning(
                 Kind::Keyring,
                 Some(foreign.since),
-                format!("the member at {:?} encrypts by a key that is not in this keyring", foreign.detail),
+                format!("the member at {:?} encrypts with a key that is not in this keyring", foreign.detail),
                 "give all members the same keyring, or stop that agent if you have removed it; `gossip keyring` shows the keys in use; \
                  if the cluster now has an admin, give this agent an invite from `gossip invite --admin FILE`",
             )
@@ -106,6 +110,7 @@ impl<P: Peer> EventProblems<P> {
         let encryption = self.unencrypted_since.map(super::unencrypted);
         #[cfg(feature = "identities")]
         let encryption = encryption.or_else(|| super::key_rotation(node));
-        [partition, gaps, foreign_key, reload, encryption].into_iter().flatten()
+        let unsaved_key = self.unsaved_key.as_ref().map(super::unsaved_key);
+        [partition, gaps, foreign_key, reload, encryption, unsaved_key].into_iter().flatten()
     }
 }

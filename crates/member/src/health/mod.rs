@@ -3,6 +3,7 @@
 
 #[cfg(feature = "access")]
 pub(crate) mod access;
+mod causes;
 #[cfg(feature = "committee")]
 pub(crate) mod committee;
 mod event_problems;
@@ -20,6 +21,7 @@ use gossip_core::{Instant, Node, NodeId, Peer};
 use crate::disk::{Disk, WriteFailure};
 use crate::lifecycle::Awaited;
 use crate::profile::Profile;
+pub(crate) use causes::put_causes_first;
 pub(crate) use event_problems::EventProblems;
 
 /// Maximum number of members that a problem names.
@@ -85,7 +87,7 @@ kinds! {
     KeysFull = "keys_full": "The key-value store has no capacity for new keys.",
     Coverage = "coverage": "Recent messages have failed to reach a significant share of the members.",
     MessagesLost = "messages_lost": "This member missed messages that can no longer be recovered.",
-    Disk = "disk": "Keys, tasks or direct messages cannot be written to disk.",
+    Disk = "disk": "Keys, tasks, direct messages or the cluster key cannot be written to disk.",
     Snapshot = "snapshot": "A snapshot cannot be written to disk.",
     CommitteeReadOnly = "committee_read_only": "This member cannot reach a majority of the committee.",
     CommitteeStalled = "committee_stalled": "The committee has a quorum but is not making progress.",
@@ -117,7 +119,7 @@ kinds! {
     Unencrypted = "unencrypted": "This member has no encryption key, but its data directory was used with one.",
     KeyRotation = "key_rotation": "The keyring has several entries, so a key rotation is unfinished.",
     Access = "access": "The cluster key or an access change is missing here, or concurrent changes split the cluster.",
-    Invite = "invite": "This member has no data directory, and its invite would not let it rejoin after a restart.",
+    Invite = "invite": "This member will need a new invite after a restart or key change, or it refuses valid ones.",
 }
 
 impl Problem {
@@ -221,6 +223,15 @@ pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {
     failure.into_iter().chain(snapshot)
 }
 
+/// This is only a warning, because a member that restarts with its previous key can fetch the current one.
+fn unsaved_key(WriteFailure { reason, since }: &WriteFailure) -> Problem {
+    let message = format!(
+        "the cluster key cannot be saved in the data directory, so a restart would forget the last access \
+         change: {reason}"
+    );
+    Problem::warning(Kind::Disk, Some(*since), message, disk_advice(reason))
+}
+
 /// Returns advice for a write that failed with this operating system error.
 fn disk_advice(reason: &str) -> &'static str {
     // These are the numbers of EMFILE and ENFILE on Linux, macOS and the BSDs.
@@ -228,6 +239,14 @@ fn disk_advice(reason: &str) -> &'static str {
         "raise the limit of open files (`ulimit -n`, LimitNOFILE), or close clients of this agent"
     } else if reason.contains("was removed or replaced") {
         "move it back; if it is lost, run `gossip snapshot save FILE` while this agent has the keys, and restart the agent"
+    } else if ["Permission denied", "Operation not permitted", "Read-only file system"]
+        .iter()
+        .any(|it| reason.contains(it))
+    {
+        "let the agent's user write to the data directory and all its files; `gossip info` shows its path"
+    } else if reason.contains("No space left on device") {
+        "free space on the disk of the data directory, or inodes if `df -i` shows none left; \
+         `gossip info` shows its path"
     } else {
         "free space on the disk of the data directory, or repair it; `gossip info` shows its path"
     }

@@ -9,7 +9,8 @@ use crate::health::{self, Kind, Problem, limits};
 use crate::lifecycle::{Awaited, Phase};
 
 impl<P: Peer> Services<P> {
-    /// Returns all problems with this member or its cluster. The list is empty if the member is ready and healthy.
+    /// Returns all problems with this member or its cluster, with causes before their symptoms. The list is empty if
+    /// the member is ready and healthy.
     pub fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
         let mut problems = self.all_problems(node, now);
         problems.retain(|problem| !problem.is_implied);
@@ -40,6 +41,12 @@ impl<P: Peer> Services<P> {
         for limit in self.limits(node, now) {
             problems.extend(limit.problem(&problems));
         }
+
+        #[cfg(feature = "access")]
+        let is_excluded = health::access::is_excluded(node);
+        #[cfg(not(feature = "access"))]
+        let is_excluded = false;
+        health::put_causes_first(&mut problems, is_excluded);
         problems
     }
 
@@ -64,6 +71,13 @@ impl<P: Peer> Services<P> {
     pub fn handle_reload(&mut self, now: Instant, has_succeeded: bool) {
         let since = self.event_problems.reload_refused_at.unwrap_or(now);
         self.event_problems.reload_refused_at = (!has_succeeded).then_some(since);
+    }
+
+    /// Records the result of storing [`Node::saved_access`]. A failure is reported as a problem until a write succeeds.
+    #[cfg(feature = "access")]
+    pub fn handle_access_saved(&mut self, now: Instant, result: Result<(), String>) {
+        let failure = &mut self.event_problems.unsaved_key;
+        *failure = crate::disk::WriteFailure::after_write(failure.take(), now, result);
     }
 
     /// Records whether this member runs without a key although its data directory was used with one, which is reported
