@@ -2,6 +2,7 @@
 
 mod cluster;
 mod expelled;
+mod operators;
 mod random;
 mod refusals;
 
