@@ -85,7 +85,7 @@ impl Links {
 
         silence.rounds = silence.rounds.wrapping_add(1);
         silence.last_round = now;
-        if silence.rounds % OVERDUE_ROUNDS == 0 && link.connections.len() > 1 {
+        if silence.rounds.is_multiple_of(OVERDUE_ROUNDS) && link.connections.len() > 1 {
             silence.is_checking = true;
             self.actions.extend(link.connections.iter().map(|id| notify(peer, *id, Command::Check)));
         }
