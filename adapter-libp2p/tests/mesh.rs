@@ -19,6 +19,8 @@ use libp2p::{Multiaddr, PeerId, Swarm, Transport as _, identify, noise, yamux};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use crate::loopback::support::until_counted;
+
 mod imports {
     pub(super) use super::transport::{Mesh, OverLibp2p};
 }
@@ -124,6 +126,36 @@ async fn a_data_directory_is_enough_to_find_the_cluster() {
         a.work("upper", 1, |job| async move { Ok(job.input.to_ascii_uppercase()) })?;
         let b = member("b").data_dir(folder.path()).start().await?;
         assert_eq!(b.submit("upper", "x").await?.result().await?, "X");
+        Ok::<(), BoxError>(())
+    };
+    tokio::time::timeout(LIMIT, test).await.unwrap().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_joins_once_both_ends_admit_each_other() {
+    use transport::PeerIds as _;
+
+    let test = async {
+        let admission = transport::Admission::only([]);
+        let private = transport::Libp2p::default().with_admission(admission.clone());
+        let a = gossip_mesh::Builder::new("a", private).config(program::relaxed()).bind("127.0.0.1:0").start().await?;
+
+        let key = Keypair::generate_ed25519();
+        let peer = key.public().to_peer_id();
+        let settings = gossip_mesh::Mesh::builder("b").config(program::relaxed()).join([a.local_addr()]);
+        let (b, behaviour) = transport::start_in_swarm(settings, peer).await?;
+        let admission_of_b = behaviour.admission().clone();
+        admission_of_b.allow_only([]);
+        tokio::spawn(crate::loopback::support::swarm_with_key(key, LIMIT, behaviour).count());
+
+        until_counted(b.handle(), "a lookup", |b| b.transport().dialed > 0).await;
+        assert_eq!(a.handle().transport().refused_stranger, 0);
+        admission_of_b.allow(a.handle().peer_id(a.id()).unwrap());
+        until_counted(a.handle(), "a refusal", |a| a.transport().refused_stranger > 0).await;
+        assert_eq!(b.handle().stats().packets_received, 0);
+
+        admission.allow(peer);
+        a.members().wait_for("b").await?;
         Ok::<(), BoxError>(())
     };
     tokio::time::timeout(LIMIT, test).await.unwrap().unwrap();

@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::task::{Context, Poll};
 
-use gossip_adapter_libp2p::Event;
+use gossip_adapter_libp2p::{Admission, Event};
 use gossip_mesh::{Error, ErrorKind};
 use libp2p::core::Endpoint;
 use libp2p::core::transport::PortUse;
@@ -28,12 +28,19 @@ type Node = Toggle<gossip_adapter_libp2p::Behaviour>;
 /// swarm keeps running.
 pub struct Behaviour {
     node: Node,
+    admission: Admission,
     requests: Requests,
 }
 
 impl Behaviour {
     pub(super) fn new(node: gossip_adapter_libp2p::Behaviour, requests: Requests) -> Self {
-        Self { node: Some(node).into(), requests }
+        Self { admission: node.admission().clone(), node: Some(node).into(), requests }
+    }
+
+    /// Returns the list of peers that may take part. It allows everyone at first, so restrict it before you poll the
+    /// swarm. Keep a clone to change it later.
+    pub fn admission(&self) -> &Admission {
+        &self.admission
     }
 
     pub(super) fn has_ended(&self) -> bool {
