@@ -3,13 +3,18 @@
 //!
 //! `GOSSIP_HISTORIES=7` or `GOSSIP_HISTORIES=0..300` chooses the seeds. One seed prints the history of each finding. Several
 //! seeds print the shortest history of each kind of finding.
+//!
+//! With `GOSSIP_FULL=1`, the anomalies that the manual permits are counted and compared with `docs/guarantees.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use gossip_sim::histories::{self, Finding, Hazards, Limit, Service, Violation};
 
-use crate::size;
+use crate::{size, sized};
+
+/// The number of histories behind each count in `docs/guarantees.md`.
+const COUNTED_SEEDS: u64 = 1000;
 
 fn seeds(default: Range<u64>) -> Range<u64> {
     let Ok(text) = std::env::var("GOSSIP_HISTORIES") else { return default };
@@ -54,16 +59,33 @@ fn check(seeds: Range<u64>, hazards: Hazards) -> BTreeMap<Limit, usize> {
     exemptions
 }
 
+/// Like [`check`], but a full-size run also compares both sides of the TTL trade-off with the published counts.
+fn check_and_count(name: &str, hazards: Hazards) {
+    let seeds = seeds(0..sized(16, COUNTED_SEEDS));
+    let exemptions = check(seeds.clone(), hazards);
+    if seeds != (0..COUNTED_SEEDS) {
+        return;
+    }
+
+    let count = |limits: &[Limit]| limits.iter().filter_map(|limit| exemptions.get(limit)).sum::<usize>() as u64;
+    crate::counts::check(&[
+        (&format!("keys.{name}.stale_copies"), count(&[Limit::StaleCopy])),
+        (&format!("keys.{name}.late_after_pause"), count(&[Limit::PausedReader])),
+        (&format!("keys.{name}.other_returns"), count(&[Limit::CarryOver, Limit::MissedTtl, Limit::ExpiredRecord])),
+        (&format!("keys.{name}.losses"), count(&[Limit::CutOffWriter, Limit::AdditionBesideDeletion])),
+    ]);
+}
+
 #[test]
 fn all_hazards_together_leave_the_right_values() {
-    check(seeds(0..size(16, 1000)), Hazards::ALL);
+    check_and_count("all", Hazards::ALL);
 }
 
 #[test]
 fn ttls_alone_leave_the_right_values() {
     let mut hazards = Hazards::NONE;
     hazards.ttls = true;
-    check(seeds(0..size(16, 300)), hazards);
+    check_and_count("ttls", hazards);
 }
 
 #[test]
