@@ -16,6 +16,7 @@ pub struct EventFilter {
     unwanted: Arc<AtomicU32>,
     topics: Option<Arc<BTreeSet<Bytes>>>,
     skips_unacknowledged: bool,
+    max_bytes: Option<usize>,
 }
 
 impl EventFilter {
@@ -41,6 +42,17 @@ impl EventFilter {
     #[must_use]
     pub fn without_unacknowledged(self) -> Self {
         Self { skips_unacknowledged: true, ..self }
+    }
+
+    /// Limits the subscription's queue by size, as a memory budget of the node does. Each kind gets a part of `bytes`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_max_bytes(self, bytes: usize) -> Self {
+        Self { max_bytes: Some(bytes), ..self }
+    }
+
+    pub(crate) fn max_bytes(&self) -> Option<usize> {
+        self.max_bytes
     }
 
     pub(crate) fn wants_unacknowledged(&self) -> bool {

@@ -84,6 +84,7 @@ impl<P: Clone> EventHub<P> {
         self.forget_abandoned();
         let mut limits = self.limits;
         limits.events = capacity;
+        limits.bytes = limits.bytes.into_iter().chain(selection.filter().and_then(EventFilter::max_bytes)).min();
         let inner = Inner { waiting: EventQueue::new(limits), closed: self.closed, reader: None, is_backlogged: false };
         let queue = Arc::new(Queue { selection, inner: Mutex::new(inner) });
         if self.closed {
@@ -252,6 +253,18 @@ mod tests {
         for queue in queues {
             assert_eq!(read_all(&queue), [join_of(1), join_of(2), join_of(3)]);
         }
+    }
+
+    #[test]
+    fn a_size_limit_applies_only_to_its_own_subscription() {
+        let mut hub = hub();
+        let limited = hub.subscribe_kinds(1000, EventFilter::default().with_max_bytes(16 << 10));
+        let unlimited = hub.subscribe_kinds(1000, EventFilter::default());
+        (0..1000).for_each(|contact| publish(&mut hub, join_of(contact), &mut Vec::new()));
+
+        let kept = read_all(&limited);
+        assert_eq!((&kept[0], kept.last()), (&join_of(0), Some(&Event::Lagged(1001 - kept.len() as u64))));
+        assert_eq!(read_all(&unlimited).len(), 1000);
     }
 
     #[test]
