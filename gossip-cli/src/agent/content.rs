@@ -50,6 +50,18 @@ pub(super) fn content(holding: Holding<'_>) -> api::Typed {
     register
 }
 
+/// Estimates the memory of a value in bytes, to limit how much is copied under one lock of the node.
+pub(super) fn size(typed: &api::Typed) -> usize {
+    const OVERHEAD: usize = 64;
+    let value = match &typed.value {
+        Some(Value::Text(text)) => text.len(),
+        Some(Value::Elements(elements)) => elements.iter().map(|element| OVERHEAD + element.as_ref().len()).sum(),
+        Some(Value::Fields(fields)) => fields.iter().map(|(name, field)| name.len() + size(field)).sum(),
+        _ => 0,
+    };
+    OVERHEAD + value + typed.value_hex.as_ref().map_or(0, String::len) + typed.also.iter().map(size).sum::<usize>()
+}
+
 /// The values that were set at the same time, with their versions.
 pub(super) fn siblings(holding: Holding<'_>) -> Vec<(Version, Blob)> {
     holding.with_content(|content| {

@@ -7,6 +7,7 @@ use super::committee::{agreed, locks, seats, snapshot, votes};
 use super::error::{ApiError, of_long_value};
 use super::http::admission::Class;
 use super::http::answer::{Answer, Reply, Serialized};
+use super::http::budget::Reservation;
 use super::http::guard::Guard;
 use super::http::limiter::Slot;
 use super::http::request::{Body, check_values};
@@ -15,7 +16,7 @@ use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, openapi, page};
-use super::{access, lifecycle, pools, results, runs, task_batches, task_list, task_retries, tasks, trust};
+use super::{access, lifecycle, pools, results, runs, task_batches, task_list, task_retries, tasks, trust, uploads};
 
 /// Reads the request, passes it to its handler, and returns the response.
 pub(super) async fn answer(
@@ -31,11 +32,15 @@ pub(super) async fn answer(
         guard.check_operator(state, route)?;
     }
 
-    // Large uploads take turns, to limit the agent's memory. This one keeps its turn until the handler returns.
-    let _upload_turn = state.uploads.admit(operation, body).await?;
     let input = match operation {
-        Operation::RestoreSnapshot => Input { query, json: Bytes::new(), file: Some(body) },
-        _ => Input { query, json: read_body(state, route, body).await?, file: None },
+        Operation::RestoreSnapshot => Input { query, json: Bytes::new(), reservation: None, file: Some(body) },
+        _ if !route.has_body => Input { query, json: Bytes::new(), reservation: None, file: None },
+        _ => {
+            let mut reservation = state.uploads.admit(operation, body).await?;
+            let json = body.read(reservation.as_mut(), |max| body_too_long_error(state, route, max)).await?;
+            check_values(&json, max_json_values(operation))?;
+            Input { query, json, reservation, file: None }
+        }
     };
     slot.admit(Class::of(route, query), &state.http)?;
     lifecycle::await_start(state, operation).await;
@@ -46,16 +51,10 @@ pub(super) async fn answer(
 struct Input<'a> {
     query: &'a str,
     json: Bytes,
+    /// The memory of a large body.
+    reservation: Option<Reservation>,
     /// A body that the handler reads by itself.
     file: Option<&'a mut Body>,
-}
-
-/// Reads the whole body, if the route has one. Fails if it has too many bytes or too many JSON values.
-async fn read_body(state: &State, route: &Route, body: &mut Body) -> Result<Bytes, ApiError> {
-    let bytes =
-        if route.has_body { body.read(|max| body_too_long_error(state, route, max)).await? } else { Bytes::new() };
-    check_values(&bytes, max_json_values(route.operation()))?;
-    Ok(bytes)
 }
 
 /// The type of a request: that with the name of its operation, unless the table names one with further options.
@@ -72,7 +71,7 @@ macro_rules! request_type {
 /// operation, and every handler returns the response type that its route declares.
 macro_rules! handlers {
     (
-        |$state:ident, $guard:ident, $slot:ident, $file:ident|
+        |$state:ident, $guard:ident, $slot:ident, $reservation:ident, $file:ident|
         $(for $clients:ident { $($name:ident($request:pat) $(as $extended:ident)? => $handler:expr,)* })*
     ) => {
         const _: () = assert!([$($(Operation::$name,)*)*].len() == ROUTES.len(), "a route has no handler");
@@ -92,12 +91,13 @@ macro_rules! handlers {
             operation: Operation,
             input: Input<'_>,
         ) -> Result<Answer, ApiError> {
-            let Input { query, json, file: $file } = input;
+            let Input { query, json, reservation: mut $reservation, file: $file } = input;
             match operation {
                 $($(Operation::$name => {
                     let $request = <request_type!($name $($extended)?)>::decode(query, &json)?;
                     // Free the body now, because the handler may run for a long time.
                     drop(json);
+                    $reservation.take_if(|_| !uploads::holds_data(operation));
                     Ok(Reply::<<api::$name as Request>::Answer>::into_answer($handler))
                 })*)*
                 _ => Err(ApiError::not_found(format!("this agent has no handler for {operation:?}"))),
@@ -114,7 +114,7 @@ enum Clients {
 }
 
 handlers! {
-    |state, guard, slot, file|
+    |state, guard, slot, reservation, file|
 
     for Operators {
         GetAccess(_) => access::show(state)?,
@@ -149,7 +149,7 @@ handlers! {
         GetKeyring(_) => keyring::show(state)?,
 
         // Members
-        ListMembers(request) => list::members(state, &request)?,
+        ListMembers(request) => list::members(state, &request).await?,
         GetRtt(request) => rtt::show(state, &request)?,
         TestReachability(request) => reachability::test(state, request).await?,
 
@@ -179,7 +179,7 @@ handlers! {
         Compare(request) => diff::compare(state, &request.member, request.limit, request.timeout_ms).await?,
 
         // Messages, queries and events
-        Publish(request) => Serialized(broadcast::publish(state, request).await?),
+        Publish(request) => Serialized(broadcast::publish(state, request, reservation).await?),
         PublishMany(request) => broadcast::publish_many(state, request).await?,
         CancelMessage(request) => broadcast::cancel(state, request.version)?,
         SendMessage(request) => direct::send(state, request).await?,

@@ -1,6 +1,13 @@
 //! The agent's API: HTTP and JSON over its Unix socket and, if configured, a TCP port.
 //!
 //! `gossip-api` declares the routes and their types, and `dispatch` names the handler of each.
+//!
+//! Three rules keep clients from exhausting the agent, and `.ci/exhaustion` checks them for every route:
+//!
+//! - A response that is streamed holds a bounded number of bytes (`http::pipe`).
+//! - Large request bodies wait for a memory budget (`uploads`).
+//! - Handlers copy bounded pages under the node's lock, and render them outside it. A list that must be consistent is
+//!   copied as a whole, once for all concurrent clients (`lists`).
 
 mod access;
 mod committee;
@@ -9,9 +16,11 @@ mod error;
 mod http;
 mod keys;
 mod lifecycle;
+mod lists;
 mod members;
 mod messages;
 mod names;
+mod parts;
 mod pools;
 mod result_streams;
 mod results;

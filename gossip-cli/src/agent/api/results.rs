@@ -5,27 +5,34 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_api::current::{ResultEnded, ResultEvent, ResultPart, ResultRefused, ResultStream};
-use gossip_api::current::{TaskPart, UpdateResults, WatchResults};
+use gossip_api::current::{UpdateResults, WatchResults};
 use gossip_mesh::Mesh;
-use gossip_mesh::tasks::{Cursor, Queue, View};
+use gossip_mesh::tasks::{Queue, View};
 use gossip_tasks::TaskId;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
 use super::error::ApiError;
+use super::http::backlog::Backlog;
 use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
+use super::parts::Cursor;
 use super::result_streams::MAX_AWAITED;
 use super::state::State;
 use super::tasks::{REFRESH, not_found, unknown};
 use crate::exit::Failure;
-use crate::{digits, task};
+use crate::task;
 
 /// No id of a task is longer than this number of bytes.
 const MAX_ID_LEN: usize = 128;
 /// Maximum number of lines that are queued for one reader.
 const MAX_QUEUED: usize = 256;
+/// Number of queued bytes of results at which a reader gets no more. They share their memory with the task queue, but
+/// keep it in use after the queue has evicted them.
+const MAX_QUEUED_RESULT_BYTES: usize = 64 << 20;
+/// Weight of each byte of streamed output, relative to that limit. Each reader has its own copy, so at most 256 KiB wait.
+const PART_BYTE_WEIGHT: usize = 256;
 /// Minimum interval between one stream's repeated requests to other members.
 const QUESTION_GAP: Duration = Duration::from_millis(2);
 
@@ -41,7 +48,12 @@ pub(super) fn watch(state: &State, request: WatchResults) -> Stream<ResultEvent>
     let mut session = Session {
         to,
         room: Arc::clone(&state.results.room),
-        source: Arc::new(Source { mesh: state.mesh.clone(), lines: line_sender, question_turn: Semaphore::new(1) }),
+        source: Arc::new(Source {
+            mesh: state.mesh.clone(),
+            lines: line_sender,
+            backlog: Backlog::new(MAX_QUEUED_RESULT_BYTES),
+            question_turn: Semaphore::new(1),
+        }),
         followers: JoinSet::new(),
         by_task: HashMap::new(),
     };
@@ -79,7 +91,9 @@ impl Session {
         let mut stopped = std::pin::pin!(mesh.stopped());
         while !lines.is_empty() || self.to.flush().await {
             tokio::select! {
-                Some((line, result)) = lines.recv() => {
+                Some(queued) = lines.recv() => {
+                    self.source.backlog.remove(weight(&queued));
+                    let (line, result) = queued;
                     self.to.write(&line, result.as_deref().map(|result| ("result", result))).await;
                 }
                 Some(update) = updates.recv() => {
@@ -138,6 +152,7 @@ impl Session {
 struct Source {
     mesh: Mesh,
     lines: mpsc::Sender<Line>,
+    backlog: Backlog,
     question_turn: Semaphore,
 }
 
@@ -152,15 +167,24 @@ impl Source {
             let is_elsewhere = queue.fetch(id).await;
             // The lines are made only when there is room for them, so a slow reader holds few results in memory.
             let Ok(places) = self.lines.reserve_many(2).await else { return Ok(()) };
+            self.backlog.room().await;
             let news = queue.inspect(|view| {
                 let may_exist = view.tasks().get(id).is_some() || view.tasks().is_fetching(id);
-                may_exist.then(|| (part_line(view, id, task, &mut cursor), end_line(view, id, task)))
+                may_exist.then(|| (cursor.read(view.tasks(), id), end_line(view, id, task)))
             });
             let (part, end) = news.ok_or_else(|| not_found(&queue, id))?;
             let has_ended = end.is_some();
-            places.zip(part.into_iter().chain(end)).for_each(|(place, line)| place.send(line));
+            let part = part.map(|part| filled!(ResultPart { task: task.into(), part: part.into() }));
+            let part = part.map(|part| (ResultEvent::Part(part), None));
+            for (place, line) in places.zip(part.into_iter().chain(end)) {
+                self.backlog.add(weight(&line));
+                place.send(line);
+            }
             if has_ended {
                 return Ok(());
+            }
+            if cursor.is_behind() {
+                continue;
             }
 
             // Only the member that submitted a task is notified of changes, so others must poll.
@@ -186,11 +210,13 @@ async fn locate(queue: &Queue, task: &str, partial: TaskId) -> Result<TaskId, Ap
     }
 }
 
-fn part_line(view: &View<'_>, id: TaskId, task: &str, cursor: &mut Cursor) -> Option<Line> {
-    let part = cursor.read(view.tasks(), id)?;
-    let (data, data_hex) = digits::split(&part.data);
-    let part = TaskPart { index: None, attempt: part.attempt, offset: part.offset, data, data_hex };
-    Some((ResultEvent::Part(filled!(ResultPart { task: task.into(), part })), None))
+fn weight((line, result): &Line) -> usize {
+    match line {
+        ResultEvent::Part(ResultPart { part, .. }) => {
+            PART_BYTE_WEIGHT * part.data.iter().chain(&part.data_hex).map(String::len).sum::<usize>()
+        }
+        _ => result.as_ref().map_or(0, |result| result.len()),
+    }
 }
 
 fn end_line(view: &View<'_>, id: TaskId, task: &str) -> Option<Line> {

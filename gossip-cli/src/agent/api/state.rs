@@ -16,8 +16,12 @@ use gossip_mesh::keys::ChangeLog;
 use gossip_mesh::tasks::Queue;
 use tokio::sync::{Notify, mpsc, oneshot};
 
+use super::committee::queues::Queues;
 use super::http::guard::{Access, Port};
 use super::http::limiter::ConnectionLimiter;
+use super::keys::listing::WholeLists;
+use super::keys::shared_lines::SharedLines;
+use super::lists::Lists;
 use super::result_streams::ResultStreams;
 use super::uploads::Uploads;
 use crate::agent::feed::Feed;
@@ -65,6 +69,10 @@ pub(in crate::agent) struct State {
     pub(in crate::agent) recorder: Recorder,
     pub(super) workloads: WorkloadCache,
     pub(super) uploads: Uploads,
+    pub(super) lists: Lists,
+    pub(super) whole_key_lists: WholeLists,
+    pub(super) watch_lines: SharedLines,
+    pub(super) lock_queues: Arc<Queues>,
     pub(super) leave: Notify,
     pub(super) reload_requests: mpsc::Sender<ReloadRequest>,
 }
@@ -101,6 +109,10 @@ impl State {
             tasks: mesh.task_queue(),
             workloads: WorkloadCache::default(),
             uploads: Uploads::default(),
+            lists: Lists::default(),
+            whole_key_lists: WholeLists::default(),
+            watch_lines: SharedLines::default(),
+            lock_queues: Arc::default(),
             committee: mesh.committee(),
             feed: Feed::new(mesh),
             mesh: mesh.clone(),

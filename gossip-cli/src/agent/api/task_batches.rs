@@ -1,11 +1,11 @@
 //! Many tasks in one request: their submission, and their results.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use gossip_api::current::{BatchEvent, SubmitTasks, TaskAccepted, TaskEnded, TaskPart, TaskRefused};
 use gossip_mesh::Bytes;
-use gossip_mesh::tasks::{Batch, Cursor, Part, Queue, Update, View};
+use gossip_mesh::tasks::{Batch, Queue, Update, View};
 use gossip_tasks::{Copies, TaskId};
 
 use super::error::ApiError;
@@ -13,6 +13,7 @@ use super::http::admission::Class;
 use super::http::limiter::Slot;
 use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
+use super::parts::{Cursor, MAX_PART, Part};
 use super::state::State;
 use super::tasks;
 use crate::agent::tasks::{row, shortage, state};
@@ -38,6 +39,8 @@ struct Open {
 struct Answer {
     /// By id and place in the request. Two places have the same id if they have the same idempotency key.
     open: BTreeMap<(TaskId, usize), Open>,
+    /// The open tasks that may have more streamed output than was read so far.
+    behind: BTreeSet<(TaskId, usize)>,
     waits: bool,
     has_details: bool,
 }
@@ -69,7 +72,7 @@ pub(super) async fn submit(state: &State, slot: &Slot, request: SubmitTasks) -> 
     let open =
         places.zip(batch.duplicates().iter().map(|&is_duplicate| Open { is_duplicate, ..Open::default() })).collect();
     let (to, stream) = stream::writer();
-    let answer = Answer { open, waits: request.wait, has_details: request.details };
+    let answer = Answer { open, behind: BTreeSet::new(), waits: request.wait, has_details: request.details };
     task::spawn(answer.write(state.tasks.clone(), batch, lines, to));
     Ok(stream)
 }
@@ -105,11 +108,18 @@ impl Answer {
                 return;
             }
             let updates = tokio::select! {
+                biased;
                 updates = batch.next() => updates,
+                () = std::future::ready(()), if !self.behind.is_empty() => Some(BTreeMap::new()),
                 () = to.closed() => return,
             };
             queue.inspect(|view| {
-                let mut cx = Cx { view, lines: &mut lines };
+                let mut cx = Cx { view, lines: &mut lines, copied: 0 };
+                while cx.copied < MAX_PART
+                    && let Some(place) = self.behind.pop_first()
+                {
+                    self.advance(&mut cx, place, None);
+                }
                 match updates {
                     Some(updates) => updates.into_iter().for_each(|(id, update)| self.update(&mut cx, id, &update)),
                     None => self.stop(&mut cx),
@@ -160,11 +170,16 @@ impl Answer {
             });
             cx.lines.push((BatchEvent::Accepted(line), None));
         }
-        if let Some(Part { attempt, offset, data, .. }) =
-            (self.waits && open.is_accepted).then(|| open.parts.read(cx.view.tasks(), id)).flatten()
-        {
-            let line = TaskPart { index: Some(index), attempt, offset, data: None, data_hex: None };
-            cx.lines.push((BatchEvent::Part(line), Some(("data", data))));
+        if self.waits && open.is_accepted {
+            let has_room = cx.copied < MAX_PART;
+            if has_room && let Some(Part { attempt, offset, data }) = open.parts.read(cx.view.tasks(), id) {
+                cx.copied += data.len();
+                let line = TaskPart { index: Some(index), attempt, offset, data: None, data_hex: None };
+                cx.lines.push((BatchEvent::Part(line), Some(("data", data.into()))));
+            }
+            if !has_room || open.parts.is_behind() {
+                self.behind.insert((id, index));
+            }
         }
         // A task whose result is gone gets no last line. Its client may submit it again, and is then told.
         if let Some(receipt) = cx.view.tasks().receipt(id).filter(|_| ends && open.is_duplicate) {
@@ -193,4 +208,6 @@ impl Answer {
 struct Cx<'a, 'b> {
     view: &'a mut View<'b>,
     lines: &'a mut Vec<Line>,
+    /// Bytes of streamed output that were copied into the lines.
+    copied: usize,
 }

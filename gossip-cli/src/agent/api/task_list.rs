@@ -6,41 +6,60 @@ use std::sync::Arc;
 
 use gossip_api::current::{ListTasks, SkillCounts, StateCounts, Tasks, millis};
 use gossip_core::NodeId;
-use gossip_mesh::tasks::SkillSummary;
+use gossip_mesh::tasks::{SkillSummary, View};
 use gossip_tasks::{Record, Skill, TaskId};
 
 use super::error::ApiError;
+use super::lists::{List, Rendered, run_blocking_if_many, with_rows};
 use super::state::State;
 use super::tasks::skill;
 use crate::agent::tasks::row_with;
+use crate::agent::workloads::Workloads;
 
 /// Default for the maximum number of tasks in a list.
 const LIMIT: u64 = 1000;
+/// Maximum number of rows built under one lock of the node. A list of the default length is a single page.
+const PAGE: usize = 1024;
 
 /// Lists tasks: unfinished ones first, then the latest ends.
-pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError> {
+pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Rendered<Tasks>, ApiError> {
     let can = request.can.as_deref().map(skill).transpose()?;
     let limit = usize::try_from(request.limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX);
     // Only the worker knows whether it is busy or backing off.
     let needs_workloads = limit > 0 && state.tasks.inspect(|view| view.tasks().waiting() > 0);
     let workloads = if needs_workloads { state.workloads.get(&state.mesh).await } else { Arc::default() };
 
-    Ok(state.tasks.inspect(|view| {
+    let render = || Ok(render(state, can.as_ref(), request.all, limit, &workloads));
+    state.lists.respond(List::Tasks, format!("{request:?}"), render).await
+}
+
+fn render(state: &State, skill: Option<&Skill>, includes_copies: bool, limit: usize, workloads: &Workloads) -> String {
+    let read = |view: &mut View<'_>, page: &[TaskId]| -> Vec<_> {
+        page.iter().filter_map(|id| row_with(view, *id, workloads)).collect()
+    };
+    let (counts, skills, listed, mut rows) = state.tasks.inspect(|view| {
         let mut own_origins = BTreeSet::new();
         own_origins.extend(view.tasks().counts_by_skill().map(|(origin, ..)| origin));
         own_origins.extend(view.tasks().receipts().map(|(id, _)| id.origin.id));
         own_origins.retain(|origin| {
             *origin == state.me || view.keepers(*origin).first().is_some_and(|owner| owner.id == state.me)
         });
-        let selection = Selection { own_origins, includes_copies: request.all, skill: can.as_ref() };
+        let selection = Selection { own_origins, includes_copies, skill };
 
         let counts = selection.count(view.tasks());
         let listed = selection.first(view.tasks(), limit);
-        let rows: Vec<_> = listed.into_iter().filter_map(|id| row_with(view, id, &workloads)).collect();
-        let more = counts.waiting + counts.running + counts.copies + counts.ended - rows.len();
-        let skills = view.by_skill(can.as_ref()).into_iter().map(skill_row).collect();
-        filled!(Tasks { more, tasks: rows, counts: Some(counts), skills: Some(skills) })
-    }))
+        let rows = read(view, &listed[..listed.len().min(PAGE)]);
+        (counts, view.by_skill(skill), listed, rows)
+    });
+    run_blocking_if_many(listed.len(), || {
+        for page in listed.chunks(PAGE).skip(1) {
+            rows.extend(state.tasks.inspect(|view| read(view, page)));
+        }
+    });
+
+    let more = counts.waiting + counts.running + counts.copies + counts.ended - rows.len();
+    let skills = skills.into_iter().map(skill_row).collect();
+    with_rows(&filled!(Tasks { more, counts: Some(counts), skills: Some(skills) }), "tasks", rows.into_iter())
 }
 
 /// The tasks that a request selects.

@@ -1,14 +1,17 @@
 //! Tasks: submitting, watching and running them.
 
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_api::current::{self as api, Run, SetSlots, Slots, SubmitTask};
 use gossip_api::current::{Json as _, TaskPart, Work, Workers, millis};
-use gossip_mesh::tasks::{Cursor, Order, Queue, Submission};
+use gossip_mesh::Bytes;
+use gossip_mesh::tasks::{Order, Queue, Submission};
 use gossip_tasks::{InvalidSkill, Needs, Skill, SubmitError, TaskId};
 use hyper::StatusCode;
+use serde::Serialize;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::error::{ApiError, of_key};
@@ -16,6 +19,7 @@ use super::http::answer::{Answer, Reply};
 use super::http::request::bytes;
 use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
+use super::parts::{Cursor, prefix};
 use super::state::State;
 use super::uploads::busy;
 use crate::agent::tasks::{awaits_workers, row_with, worker};
@@ -26,7 +30,7 @@ use crate::{digits, task};
 /// Reasons why a task is not safe.
 const LATE: &str = "not all copies were made in time";
 pub(super) const STOPPED: &str = "the agent stopped before all copies were made";
-/// Results up to this length are shown in one piece.
+/// Inputs and results up to this length are shown in one piece.
 const SHORT: usize = 64 << 10;
 /// Interval at which a client that watches a task of another member gets its state.
 pub(super) const REFRESH: Duration = Duration::from_secs(1);
@@ -146,31 +150,38 @@ pub(super) fn skill(text: &str) -> Result<Skill, ApiError> {
     text.parse().map_err(|error: InvalidSkill| ApiError::input(format!("{text:?}: {error}")))
 }
 
-/// A task with its result.
-pub(super) struct Shown(Answer);
+/// A response with the input or the result of a task.
+pub(super) struct Shown<T>(Answer, PhantomData<T>);
 
-impl Reply<api::Task> for Shown {
+impl<T> Reply<T> for Shown<T> {
     fn into_answer(self) -> Answer {
         self.0
     }
 }
 
+impl<T: Serialize + Send + Sync + 'static> Shown<T> {
+    /// Responds with `object` and one more field, which is encoded as the client reads.
+    fn in_pieces(object: T, name: &'static str, bytes: Bytes) -> Self {
+        let (mut to, line) = stream::writer();
+        task::spawn(async move {
+            to.write(&object, Some((name, &bytes))).await;
+            to.flush().await;
+        });
+        Self(line.into_pieces(), PhantomData)
+    }
+}
+
 /// Shows one task with its result, wherever it is.
-pub(super) async fn show(state: &State, text: &str) -> Result<Shown, ApiError> {
+pub(super) async fn show(state: &State, text: &str) -> Result<Shown<api::Task>, ApiError> {
     let id = known(&state.tasks, text).await?;
     let needs_workloads = state.tasks.inspect(|view| awaits_workers(view, id));
     let workloads = if needs_workloads { state.workloads.get(&state.mesh).await } else { Arc::default() };
     let (mut task, result) = current(&state.tasks, id, &workloads).ok_or_else(|| unknown(text))?;
     if let Some(result) = result.clone().filter(|result| result.len() > SHORT) {
-        let (mut to, line) = stream::writer();
-        task::spawn(async move {
-            to.write(&task, Some(("result", &result))).await;
-            to.flush().await;
-        });
-        return Ok(Shown(line.into_pieces()));
+        return Ok(Shown::in_pieces(task, "result", Bytes::from_owner(result)));
     }
     (task.result, task.result_hex) = result.map(|result| digits::split(&result)).unwrap_or_default();
-    Ok(Shown(Answer::Json(task.to_json())))
+    Ok(Shown(Answer::Json(task.to_json()), PhantomData))
 }
 
 /// Streams the states of a task until it has ended.
@@ -183,13 +194,10 @@ pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<
     let (mut to, lines) = stream::writer();
     task::spawn(async move {
         let mut cursor = Cursor::default();
-        let mut next_part = || {
-            has_parts.then(|| queue.inspect(|view| cursor.read(view.tasks(), id))).flatten().map(|part| {
-                let (data, data_hex) = digits::split(&part.data);
-                TaskPart { index: None, attempt: part.attempt, offset: part.offset, data, data_hex }
-            })
+        let next_part = |cursor: &mut Cursor| {
+            has_parts.then(|| queue.inspect(|view| cursor.read(view.tasks(), id))).flatten().map(TaskPart::from)
         };
-        last.part = next_part();
+        last.part = next_part(&mut cursor);
         loop {
             to.write(&last, result.as_deref().map(|result| ("result", result))).await;
             if !to.flush().await || last.state.has_ended() {
@@ -197,6 +205,7 @@ pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<
             }
             (last, result) = loop {
                 tokio::select! {
+                    () = std::future::ready(()), if cursor.is_behind() => (),
                     // Only the origin of a task has news of it. An agent that has taken the task over has none.
                     () = tokio::time::sleep(REFRESH), if is_elsewhere || id.origin.id != me => (),
                     () = changes.changed(), if !is_elsewhere => (),
@@ -204,7 +213,7 @@ pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<
                 }
                 is_elsewhere = queue.fetch(id).await;
                 let Some((mut now, result)) = current(&queue, id, &Workloads::new()) else { return };
-                now.part = next_part();
+                now.part = next_part(&mut cursor);
                 if now.part.is_some()
                     || (now.state, &now.worker, now.attempt, &now.progress)
                         != (last.state, &last.worker, last.attempt, &last.progress)
@@ -218,7 +227,7 @@ pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<
 }
 
 /// Shows the input of a task, or its start.
-pub(super) async fn input(state: &State, request: api::ShowInput) -> Result<api::TaskInput, ApiError> {
+pub(super) async fn input(state: &State, request: api::ShowInput) -> Result<Shown<api::TaskInput>, ApiError> {
     let api::ShowInput { task, max_bytes, .. } = request;
     let id = known(&state.tasks, &task).await?;
     let input = state.tasks.inspect(|view| {
@@ -227,16 +236,14 @@ pub(super) async fn input(state: &State, request: api::ShowInput) -> Result<api:
     });
     let input = input.ok_or_else(|| ApiError::not_found(format!("{task} is done, so its input is no longer kept")))?;
 
-    let mut end = max_bytes.and_then(|max| usize::try_from(max).ok()).unwrap_or(usize::MAX).min(input.len());
-    if let Err(error) = str::from_utf8(&input[..end])
-        && error.error_len().is_none()
-        && end < input.len()
-    {
-        // The limit has cut a character.
-        end = error.valid_up_to();
+    let max = max_bytes.and_then(|max| usize::try_from(max).ok()).unwrap_or(usize::MAX);
+    let end = prefix(&input, max).len();
+    let mut shown = filled!(api::TaskInput { task, length: input.len() });
+    if end > SHORT {
+        return Ok(Shown::in_pieces(shown, "data", Bytes::from_owner(input).slice(..end)));
     }
-    let (data, data_hex) = digits::split(&input[..end]);
-    Ok(filled!(api::TaskInput { task, length: input.len(), data, data_hex }))
+    (shown.data, shown.data_hex) = digits::split(&input[..end]);
+    Ok(Shown(Answer::Json(shown.to_json()), PhantomData))
 }
 
 /// Cancels a task, wherever it is.

@@ -2,14 +2,15 @@
 
 use gossip_api::current::{self as api, AgreedKeys, AgreedWrite, DeleteAgreed, GetAgreed, ListAgreed, SetAgreed};
 use gossip_committee::registry::{Agreed, Command, Condition, Reply};
-use gossip_core::Members;
 use gossip_core::reserved::agreed::{GROWTH, PERMITS};
 use gossip_mesh::committee::is_internal_agreed;
 use hyper::StatusCode;
 
-use super::seats::time;
+use super::queues::Names;
+use super::seats::{await_registry, time};
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::request::bytes;
+use crate::agent::api::lists::{List, Rendered, with_rows};
 use crate::agent::api::names::name_of;
 use crate::agent::api::state::State;
 use crate::digits;
@@ -24,7 +25,8 @@ pub(crate) async fn get(state: &State, request: GetAgreed) -> Result<api::Agreed
         state.committee.get_within(key, timeout).await?
     };
     let found = found.ok_or_else(|| unknown(key))?;
-    Ok(state.handle.inspect(|node, _| row(key, &found, &node.members())))
+    let by = state.handle.inspect(|node, _| name_of(&node.members(), found.by));
+    Ok(row(key.into(), &found, by))
 }
 
 pub(crate) async fn set(state: &State, request: SetAgreed) -> Result<AgreedWrite, ApiError> {
@@ -41,17 +43,26 @@ pub(crate) async fn delete(state: &State, request: DeleteAgreed) -> Result<Agree
 }
 
 /// Lists the keys that this agent knows.
-pub(crate) async fn list(state: &State, request: ListAgreed) -> Result<AgreedKeys, ApiError> {
-    let is_current = state.committee.refresh().await;
+pub(crate) async fn list(state: &State, request: ListAgreed) -> Result<Rendered<AgreedKeys>, ApiError> {
+    let stale = !state.committee.refresh().await;
+    await_registry(state).await?;
     let prefix = request.prefix.as_deref().unwrap_or_default();
-    let rows = state.committee.read(time(None), |registry, members| {
-        let keys = registry.keys.iter_from(prefix).take_while(|(key, _)| key.starts_with(prefix));
-        // A prefix that names them shows the internal keys, too.
-        let shows_internal = [GROWTH, PERMITS].iter().any(|internal| prefix.starts_with(internal));
-        let keys = keys.filter(|(key, _)| shows_internal || !is_internal_agreed(key));
-        keys.map(|(key, agreed)| row(key, agreed, members)).collect::<Vec<_>>()
-    });
-    Ok(filled!(AgreedKeys { entries: rows.await?.unwrap_or_default(), stale: !is_current }))
+    // A prefix that names them shows the internal keys, too.
+    let shows_internal = [GROWTH, PERMITS].iter().any(|internal| prefix.starts_with(internal));
+    let render = || {
+        // The list must show a single state of the log, so all keys are copied under one lock.
+        let copies: Vec<_> = state.committee.inspect(|layer, node| {
+            let members = node.members();
+            let mut names = Names::new(&members);
+            let keys = layer.machine().into_iter().flat_map(|registry| registry.keys.iter_from(prefix));
+            let keys = keys.take_while(|(key, _)| key.starts_with(prefix));
+            let keys = keys.filter(|(key, _)| shows_internal || !is_internal_agreed(key));
+            keys.map(|(key, agreed)| (key.to_owned(), agreed.clone(), names.of(agreed.by))).collect()
+        });
+        let rows = copies.into_iter().map(|(key, agreed, by)| row(key, &agreed, by));
+        Ok(with_rows(&filled!(AgreedKeys { stale }), "entries", rows))
+    };
+    state.lists.respond(List::AgreedKeys, format!("{stale} {prefix}"), render).await
 }
 
 async fn write(
@@ -76,9 +87,9 @@ async fn write(
     }
 }
 
-fn row(key: &str, agreed: &Agreed, members: &Members<'_, std::net::SocketAddr>) -> api::Agreed {
+fn row(key: String, agreed: &Agreed, by: String) -> api::Agreed {
     let (value, value_hex) = digits::split(&agreed.value);
-    api::Agreed { key: key.into(), value, value_hex, version: agreed.version, by: name_of(members, agreed.by) }
+    api::Agreed { key, value, value_hex, version: agreed.version, by }
 }
 
 fn unknown(key: &str) -> ApiError {

@@ -1,18 +1,22 @@
 //! Locks and elections.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::current::{self as api, ClaimLine, ClaimLock, Locks, Waiter, millis};
-use gossip_committee::registry::{ClaimId, Kind, Lock, Name};
+use gossip_api::current::{ClaimLine, ClaimLock, Locks, millis};
+use gossip_committee::registry::{Kind, Lock, Name};
 use gossip_committee_handle::{Claim, Held};
 use gossip_core::Members;
 use gossip_mesh::committee::{Committee, TIME_TO_STOP};
+use hyper::body::Bytes;
 use tokio::time::Instant;
 
-use super::seats::time;
+use super::queues::{Names, Queues, described};
+use super::seats::await_registry;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::stream::{self, Sender, Stream};
+use crate::agent::api::lists::{List, Rendered, with_rows};
 use crate::agent::api::names::name_of;
 use crate::agent::api::state::State;
 use crate::task;
@@ -21,27 +25,23 @@ use crate::task;
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(250));
 /// Maximum number of lines that wait for a reader.
 const WAITING: usize = 16;
+/// Length from which a rendered queue is sent as a chunk of its own, instead of being copied into each client's line.
+const SHARED_FROM: usize = 16 << 10;
 
 /// Lists locks and roles, with those that have them and those that wait.
-pub(crate) async fn locks(state: &State) -> Result<Locks, ApiError> {
-    let is_current = state.committee.refresh().await;
-    let locks = state.committee.read(time(None), |registry, members| {
-        registry.locks.iter().map(|(name, lock)| described(name, lock, members)).collect::<Vec<_>>()
-    });
-    Ok(filled!(Locks { locks: locks.await?.unwrap_or_default(), stale: !is_current }))
-}
-
-fn described(name: &Name, lock: &Lock, members: &Members<'_, SocketAddr>) -> api::Lock {
-    let claim = |id: &ClaimId| name_of(members, id.member);
-    let waiting = lock.claims.iter().skip(1);
-    api::Lock {
-        name: name.text.clone(),
-        role: name.kind == Kind::Role,
-        token: lock.token,
-        holder: lock.claims.front().map(|first| claim(&first.id)),
-        note: lock.claims.front().map(|first| first.note.clone()),
-        waiting: waiting.map(|other| Waiter { member: claim(&other.id), note: other.note.clone() }).collect(),
-    }
+pub(crate) async fn locks(state: &State) -> Result<Rendered<Locks>, ApiError> {
+    let stale = !state.committee.refresh().await;
+    await_registry(state).await?;
+    let render = || {
+        let locks: Vec<_> = state.committee.inspect(|layer, node| {
+            let members = node.members();
+            let mut names = Names::new(&members);
+            let locks = layer.machine().into_iter().flat_map(|registry| registry.locks.iter());
+            locks.map(|(name, lock)| described(name, lock, &mut names)).collect()
+        });
+        Ok(with_rows(&filled!(Locks { stale }), "locks", locks.into_iter()))
+    };
+    state.lists.respond(List::Locks, stale.to_string(), render).await
 }
 
 /// Claims a lock or a role, and streams what becomes of it. The claim ends with the request.
@@ -55,7 +55,7 @@ pub(crate) async fn lock(state: &State, request: ClaimLock) -> Result<Stream<Cla
     let limit = timeout_ms.map_or(Duration::MAX, Duration::from_millis);
     let claim = state.committee.claim_for(name.clone(), note, limit).await?;
     let (to, lines) = stream::channel(WAITING);
-    task::spawn(report(state.committee.clone(), name, claim, brief, deadline, to));
+    task::spawn(report(state.committee.clone(), Arc::clone(&state.lock_queues), name, claim, brief, deadline, to));
     Ok(lines)
 }
 
@@ -74,6 +74,7 @@ fn ahead<R>(
 /// Tells a program about its claim, until the claim ends or the program goes away.
 async fn report(
     committee: Committee,
+    queues: Arc<Queues>,
     name: Name,
     mut claim: Claim<SocketAddr>,
     brief: bool,
@@ -89,6 +90,7 @@ async fn report(
     let mut changes = committee.changes();
     let now = || Instant::now() + gossip_committee_handle::suspended();
     let (mut told, mut written) = (None, now());
+    let mut queue = None;
     loop {
         let held = claim.state();
         // Notify waiters of a new holder, and the holder of a lease renewal. Other waiters joining or leaving matter
@@ -109,6 +111,7 @@ async fn report(
             // Read the clock before the lease, so that the client never overestimates the remaining time.
             let before = std::mem::replace(&mut written, now());
             let since_ms = Some(millis(written.saturating_duration_since(before)));
+            let mut lock = None;
             let line = match held {
                 Held::Granted(token) => {
                     let left =
@@ -128,11 +131,11 @@ async fn report(
                     ClaimLine::Waiting { lock: None, holder, place, since_ms }
                 }
                 Held::Waiting => {
-                    let lock = ahead(&committee, &name, &claim, |lock, members| described(&name, lock, members));
-                    ClaimLine::Waiting { lock, holder: None, place: None, since_ms }
+                    lock = queue.get_or_insert_with(|| queues.get(&name)).render(&committee, &name, &claim).await;
+                    ClaimLine::Waiting { lock: None, holder: None, place: None, since_ms }
                 }
             };
-            if !to.send(&line).await || held == Held::Ended {
+            if !send(&to, &line, lock).await || held == Held::Ended {
                 return;
             }
         }
@@ -152,4 +155,18 @@ async fn report(
             }
         }
     }
+}
+
+/// Sends a line, with `lock` as the value of its field of that name. Returns false if the client has disconnected.
+async fn send(to: &Sender<ClaimLine>, line: &ClaimLine, lock: Option<Bytes>) -> bool {
+    const PLACEHOLDER: &str = "null";
+    let Some(lock) = lock else { return to.send(line).await };
+    let text = stream::text(line) + "\n";
+    let (before, after) = text.split_once(PLACEHOLDER).unwrap_or_default();
+    if lock.len() < SHARED_FROM {
+        return to.send_text([before.as_bytes(), &lock, after.as_bytes()].concat().into()).await;
+    }
+    to.send_text(before.to_owned().into()).await
+        && to.send_text(lock).await
+        && to.send_text(after.to_owned().into()).await
 }

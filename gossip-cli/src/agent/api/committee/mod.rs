@@ -2,6 +2,7 @@
 
 pub(super) mod agreed;
 pub(super) mod locks;
+pub(super) mod queues;
 pub(super) mod seats;
 pub(super) mod snapshot;
 pub(super) mod votes;

@@ -81,3 +81,9 @@ pub(crate) async fn set(state: &State, request: SetCommittee) -> Result<api::Com
 pub(crate) fn time(timeout_ms: Option<u64>) -> Duration {
     Duration::from_millis(timeout_ms.unwrap_or(TIMEOUT_MS))
 }
+
+/// Waits until this member has a copy of the committee's state, or knows that there is no committee.
+pub(crate) async fn await_registry(state: &State) -> Result<(), ApiError> {
+    state.committee.read(time(None), |_, _| ()).await?;
+    Ok(())
+}

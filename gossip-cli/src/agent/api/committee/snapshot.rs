@@ -3,10 +3,10 @@
 use gossip_api::current::{RestoreSnapshot, SnapshotRestored};
 use gossip_mesh::committee::Snapshot;
 use hyper::body::Bytes;
-use tokio::sync::mpsc;
 
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::answer::Answer;
+use crate::agent::api::http::pipe::pipe;
 use crate::agent::api::http::request::Body;
 use crate::agent::api::names::{member_named, names_of};
 use crate::agent::api::state::State;
@@ -22,9 +22,9 @@ pub(crate) async fn save(state: &State, force: bool) -> Result<Answer, ApiError>
     let encoded = tokio::task::spawn_blocking(move || snapshot.to_bytes()).await;
     let mut rest = Bytes::from(encoded.map_err(|_| ApiError::failed("the snapshot could not be encoded"))?);
 
-    let (sender, pieces) = mpsc::channel(1);
+    let (sender, pieces) = pipe(1);
     crate::task::spawn(async move {
-        while !rest.is_empty() && sender.send(rest.split_to(PIECE.min(rest.len()))).await.is_ok() {}
+        while !rest.is_empty() && sender.send(rest.split_to(PIECE.min(rest.len()))).await {}
         drop(turn);
     });
     Ok(Answer::Snapshot { pieces, is_confirmed, is_partial })
@@ -37,7 +37,7 @@ pub(crate) async fn restore(
 ) -> Result<SnapshotRestored, ApiError> {
     let turn = state.uploads.admit_snapshot().await?;
     body.enable_stall_timeout();
-    let bytes = body.read(|max| Some(too_long(max))).await?;
+    let bytes = body.read(None, |max| Some(too_long(max))).await?;
     let read = tokio::task::spawn_blocking(move || Snapshot::from_bytes(&bytes)).await;
     let read = read.map_err(|_| ApiError::failed("the snapshot could not be read"))?;
     let snapshot = read.map_err(|error| ApiError::input(format!("nothing was restored: {error}")))?;

@@ -1,16 +1,16 @@
 //! Proposals and votes.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use gossip_api::current::{Ballot, Choice, Decision, Decisions, ListDecisions, Propose, Proposed, Vote, Voted};
-use gossip_committee::registry::{Command, Outcome, Poll, Reply};
-use gossip_core::Members;
+use gossip_committee::registry::{Command, Outcome, Poll, Registry, Reply};
 use tokio::time::Instant;
 
+use super::queues::Names;
 use super::seats::time;
 use crate::agent::api::error::ApiError;
-use crate::agent::api::names::{name_of, names_of};
+use crate::agent::api::lists::{List, Rendered, with_rows};
+use crate::agent::api::names::names_of;
 use crate::agent::api::state::State;
 use crate::agent::committee::outcome_name;
 use crate::profile::parse_tags;
@@ -65,26 +65,39 @@ pub(crate) async fn vote(state: &State, request: Vote) -> Result<Voted, ApiError
 }
 
 /// Lists proposals. With `id` only that one; with `wait_ms` once it has an outcome, or after that time.
-pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<Decisions, ApiError> {
+pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<Rendered<Decisions>, ApiError> {
     let (id, wait) = (request.id, request.wait_ms.unwrap_or(0).min(LONGEST_WAIT_MS));
     let deadline = Instant::now() + Duration::from_millis(wait);
-    let is_current = state.committee.refresh().await;
+    let stale = !state.committee.refresh().await;
     let mut changes = state.committee.changes();
     loop {
-        let known = state.committee.read(time(None), |registry, members| {
-            let chosen: Vec<_> = registry.polls.iter().filter(|(other, _)| id.is_none_or(|id| id == *other)).collect();
-            let is_open = chosen.iter().any(|(_, poll)| poll.outcome == Outcome::Open);
-            (chosen.into_iter().map(|(id, poll)| decision(id, poll, members)).collect::<Vec<_>>(), is_open)
+        let is_decided = state.committee.read(time(None), |registry, _| {
+            selected(registry, id).next().is_some()
+                && selected(registry, id).all(|(_, poll)| poll.outcome != Outcome::Open)
         });
-        let (found, is_open) = known.await?.unwrap_or_default();
-        let ends = !is_open && !found.is_empty();
-        if ends || tokio::time::timeout_at(deadline, changes.next()).await != Ok(true) {
-            return match id {
-                Some(id) if found.is_empty() => Err(no_proposal(id)),
-                _ => Ok(filled!(Decisions { decisions: found, stale: !is_current })),
-            };
+        if is_decided.await? == Some(true) || tokio::time::timeout_at(deadline, changes.next()).await != Ok(true) {
+            break;
         }
     }
+
+    let render = || {
+        let found: Vec<_> = state.committee.inspect(|layer, node| {
+            let members = node.members();
+            let mut names = Names::new(&members);
+            let polls = layer.machine().into_iter().flat_map(|registry| selected(registry, id));
+            polls.map(|(id, poll)| decision(id, poll, &mut names)).collect()
+        });
+        match id {
+            Some(id) if found.is_empty() => Err(no_proposal(id)),
+            _ => Ok(with_rows(&filled!(Decisions { stale }), "decisions", found.into_iter())),
+        }
+    };
+    state.lists.respond(List::Decisions, format!("{stale} {id:?}"), render).await
+}
+
+/// Returns the proposal with this id, or all proposals.
+fn selected(registry: &Registry, id: Option<u64>) -> impl Iterator<Item = (u64, &Poll)> {
+    registry.polls.iter().filter(move |(other, _)| id.is_none_or(|id| id == *other))
 }
 
 fn no_proposal(id: u64) -> ApiError {
@@ -95,12 +108,13 @@ fn choice(yes: bool) -> Choice {
     if yes { Choice::Yes } else { Choice::No }
 }
 
-fn decision(id: u64, poll: &Poll, members: &Members<'_, SocketAddr>) -> Decision {
+fn decision(id: u64, poll: &Poll, names: &mut Names<'_>) -> Decision {
+    let by = names.of(poll.by);
     let votes = poll.votes.iter().map(|(voter, ballot)| Ballot {
-        member: name_of(members, *voter),
+        member: names.of(*voter),
         vote: ballot.as_ref().map(|ballot| choice(ballot.yes)),
         reason: ballot.as_ref().map(|ballot| ballot.reason.clone()),
     });
-    let (by, outcome) = (name_of(members, poll.by), outcome_name(poll.outcome));
+    let outcome = outcome_name(poll.outcome);
     Decision { id, by, text: poll.text.clone(), outcome, needed: poll.needed(), votes: votes.collect() }
 }

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use gossip_api::current::{Json, Text};
@@ -9,25 +10,34 @@ use hyper::body::{Body, Bytes, Frame, SizeHint};
 use hyper::header::HeaderValue;
 use serde::Serialize;
 use serde_json::Value;
-use tokio::sync::mpsc;
+
+use super::budget::Budget;
+use super::pipe;
 
 /// An answer other than an error.
 pub(crate) enum Answer {
     Json(Value),
     /// The media type and the text.
     Text(&'static str, String),
+    /// JSON that is already rendered.
+    Rendered(Bytes),
+    /// Large JSON that holds part of a budget until the client has read it.
+    Budgeted {
+        json: Bytes,
+        budget: Arc<Budget>,
+    },
     /// An HTML page, and the policy for what it may load and run.
     Page {
         html: String,
         policy: HeaderValue,
     },
     /// JSON objects, one on each line.
-    Stream(mpsc::Receiver<Bytes>),
+    Stream(pipe::Receiver),
     /// The media type, and a text that comes in pieces, since it is too long to be held as a whole.
-    Pieces(&'static str, mpsc::Receiver<Bytes>),
+    Pieces(&'static str, pipe::Receiver),
     /// The content of a snapshot file, and whether a majority has confirmed its agreed keys.
     Snapshot {
-        pieces: mpsc::Receiver<Bytes>,
+        pieces: pipe::Receiver,
         is_confirmed: bool,
         /// Whether the agent has refused keys.
         is_partial: bool,
@@ -66,9 +76,9 @@ impl Reply<Text> for Answer {
 /// The body of an answer, as a whole or in parts.
 pub(crate) enum AnswerBody {
     Whole(Option<Bytes>),
-    Lines(mpsc::Receiver<Bytes>),
+    Lines(pipe::Receiver),
     /// Pieces of a text that ends by itself.
-    Pieces(mpsc::Receiver<Bytes>),
+    Pieces(pipe::Receiver),
 }
 
 impl AnswerBody {

@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 
 use super::admission;
 use super::answer::AnswerBody;
+use super::budget::Budget;
 use super::limiter::Slot;
 
 /// Inactivity timeout for a transfer that other transfers queue behind.
@@ -33,12 +34,14 @@ pub(crate) struct Exchange {
     slot: Option<Arc<Slot>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct State {
     stage: Stage,
     output: Output,
     has_had_request: bool,
     has_stall_timeout: bool,
+    /// The budget of which an unsent response holds a part.
+    budget: Option<Arc<Budget>>,
     /// Wakes the reader from which the end was hidden.
     reader: Option<Waker>,
 }
@@ -82,8 +85,20 @@ impl Exchange {
         self.lock().has_stall_timeout = true;
     }
 
+    /// Limits the pauses of this answer's reader to [`STALL_TIMEOUT`] while others wait for the budget.
+    pub(super) fn holds(&self, budget: Arc<Budget>) {
+        self.lock().budget = Some(budget);
+    }
+
+    /// Returns how long the reader may pause before it can be disconnected for blocking others.
     pub(super) fn max_pause(&self) -> Option<Duration> {
-        self.lock().has_stall_timeout.then_some(STALL_TIMEOUT)
+        let state = self.lock();
+        (state.has_stall_timeout || state.budget.is_some()).then_some(STALL_TIMEOUT)
+    }
+
+    pub(super) fn blocks_others(&self) -> bool {
+        let state = self.lock();
+        state.has_stall_timeout || state.budget.as_ref().is_some_and(|budget| budget.is_contended())
     }
 
     /// Records that bytes were read or written.
@@ -129,6 +144,7 @@ impl Exchange {
         let mut state = self.lock();
         if state.output == Output::Complete {
             state.output = Output::Flushed;
+            state.budget = None;
             // The next request may have arrived already.
             if state.stage != Stage::Answering {
                 self.report(admission::Stage::Idle);

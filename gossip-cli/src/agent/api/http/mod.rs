@@ -2,11 +2,14 @@
 
 pub(super) mod admission;
 pub(super) mod answer;
+pub(super) mod backlog;
+pub(super) mod budget;
 mod cork;
 mod exchange;
 pub(super) mod guard;
 pub(super) mod limiter;
 pub(super) mod listener;
+pub(super) mod pipe;
 mod repoll;
 pub(super) mod request;
 mod rights;

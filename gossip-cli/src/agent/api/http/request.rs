@@ -1,38 +1,44 @@
 //! Reads the body of a request, within the limits of its listener.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::BodyExt as _;
 use hyper::StatusCode;
 use hyper::body::{Body as _, Bytes, Incoming};
+use tokio::time::{Instant, sleep};
 
+use super::budget::{CONTENTION_CHECK_INTERVAL, Reservation, SMALL};
 use super::exchange::{Exchange, STALL_TIMEOUT};
 use crate::agent::api::error::ApiError;
 use crate::exit::Failure;
 use crate::{digits, task};
 
-/// Maximum time that a body may take to arrive.
+/// Maximum time that a body may take to arrive, not counting the time that it waits for memory.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 /// A body that exceeds the limit by more than this factor is rejected without being drained.
 const SKIPPED: usize = 128;
-/// Bytes that must arrive before memory is allocated for the whole `Content-Length`.
-const TRUSTED: usize = 1 << 20;
+/// Bytes of a large `Content-Length` that must arrive before memory is reserved for the body.
+const UNRESERVED: usize = 16 << 10;
+/// The buffer of a large body grows to this many times the received bytes, and to at least [`MIN_RESERVATION`].
+const GROWTH: usize = 4;
+const MIN_RESERVATION: usize = 2 << 20;
 
 /// The body of a request, before it is read.
 pub(crate) struct Body {
     incoming: Incoming,
     max: usize,
     is_wrong: fn(&[u8]) -> bool,
-    /// Maximum time without further bytes.
-    max_pause: Duration,
+    /// Whether the stall timeout applies even if no other request is waiting.
+    has_stall_timeout: bool,
     exchange: Arc<Exchange>,
 }
 
 impl Body {
     /// At most `max` bytes of the body are read.
     pub(crate) fn new(incoming: Incoming, max: usize, exchange: &Arc<Exchange>) -> Self {
-        Self { incoming, max, is_wrong: |_| false, max_pause: Duration::MAX, exchange: Arc::clone(exchange) }
+        Self { incoming, max, is_wrong: |_| false, has_stall_timeout: false, exchange: Arc::clone(exchange) }
     }
 
     /// Discards the rest of the body once `is_wrong` matches the bytes so far. The parser then rejects that prefix.
@@ -45,9 +51,14 @@ impl Body {
         usize::try_from(self.incoming.size_hint().exact()?).ok().filter(|len| *len <= self.max)
     }
 
+    /// The maximum length that this listener accepts.
+    pub(crate) fn max(&self) -> usize {
+        self.max
+    }
+
     /// Applies the short inactivity timeout, because other requests queue behind this one.
     pub(crate) fn enable_stall_timeout(&mut self) {
-        self.max_pause = STALL_TIMEOUT;
+        self.has_stall_timeout = true;
     }
 
     /// Discards the unread rest in the background. Otherwise the client's writes would fail before it reads the answer.
@@ -66,16 +77,16 @@ impl Body {
         }));
     }
 
-    /// Reads the body. If it is longer than this listener accepts, `too_long` gets that limit and may return a better
-    /// error, such as one with the limit for values. Users know that one, but not the limit for requests.
-    pub(crate) async fn read(&mut self, too_long: impl FnOnce(usize) -> Option<ApiError>) -> Result<Bytes, ApiError> {
-        let exchange = Arc::clone(&self.exchange);
-        let collected = tokio::select! {
-            biased;
-            collected = self.collect() => collected,
-            () = exchange.ended() => Err(ApiError::input("the connection ended inside the body")),
-            () = tokio::time::sleep(BODY_TIMEOUT) => Err(ApiError::input(format!("the body did not arrive within {BODY_TIMEOUT:?}"))),
-        };
+    /// Reads the body, and extends the reservation as it grows.
+    ///
+    /// If the body is longer than this listener accepts, `too_long` gets that limit and may return a better error, such
+    /// as one with the limit for values. Users know that one, but not the limit for requests.
+    pub(crate) async fn read(
+        &mut self,
+        reservation: Option<&mut Reservation>,
+        too_long: impl FnOnce(usize) -> Option<ApiError>,
+    ) -> Result<Bytes, ApiError> {
+        let collected = self.collect(reservation).await;
         let max = self.max;
         collected?.ok_or_else(|| {
             too_long(max).unwrap_or_else(|| {
@@ -88,26 +99,66 @@ impl Body {
 
     /// Returns `None` for a body that is too long. It is read to its end without being kept, because many clients read
     /// no answer before they have sent all (RFC 9112, section 9.6).
-    async fn collect(&mut self) -> Result<Option<Bytes>, ApiError> {
+    async fn collect(&mut self, mut reservation: Option<&mut Reservation>) -> Result<Option<Bytes>, ApiError> {
         let least = usize::try_from(self.incoming.size_hint().lower()).unwrap_or(usize::MAX);
+        let announced = self.announced();
         let skipped = self.max.saturating_mul(SKIPPED);
         let mut kept = (least <= self.max).then(Vec::new);
         let mut len = 0;
-        while least.max(len) <= skipped
-            && let Some(frame) =
-                tokio::time::timeout(self.max_pause, self.incoming.frame()).await.map_err(|_| stall_error())?
-        {
+        let mut ended = pin!(self.exchange.ended());
+        let mut timeout = pin!(sleep(BODY_TIMEOUT));
+
+        while least.max(len) <= skipped {
+            let frame = tokio::select! {
+                biased;
+                frame = self.incoming.frame() => frame,
+                () = &mut ended => return Err(ApiError::input("the connection ended inside the body")),
+                () = &mut timeout => return Err(ApiError::input(format!("the body did not arrive within {BODY_TIMEOUT:?}"))),
+                () = stalled(self.has_stall_timeout, reservation.as_deref()) => return Err(stall_error()),
+            };
+            let Some(frame) = frame else { break };
             let data = frame.map_err(unreadable)?.into_data().unwrap_or_default();
             len += data.len();
             kept.take_if(|_| len > self.max);
-            if let Some(bytes) = kept.as_mut().filter(|bytes| !(self.is_wrong)(bytes)) {
-                // A large `Content-Length` alone must not cause a large allocation.
-                let expected = if len > TRUSTED { least } else { least.min(TRUSTED) };
-                bytes.try_reserve(expected.max(len) - bytes.len()).map_err(unreadable)?;
-                bytes.extend_from_slice(&data);
+            let Some(bytes) = kept.as_mut().filter(|bytes| !(self.is_wrong)(bytes)) else { continue };
+
+            if len > bytes.capacity() {
+                let capacity = capacity_for(len, announced).min(self.max);
+                if let Some(reservation) = reservation.as_mut().filter(|_| capacity > SMALL) {
+                    let queued_at = Instant::now();
+                    reservation.grow_to(capacity).await;
+                    let deadline = timeout.deadline() + queued_at.elapsed();
+                    timeout.as_mut().reset(deadline);
+                }
+                bytes.try_reserve_exact(capacity - bytes.len()).map_err(unreadable)?;
             }
+            bytes.extend_from_slice(&data);
         }
         Ok(kept.map(Bytes::from))
+    }
+}
+
+/// Returns the size of the buffer for a body of which `len` bytes have arrived. It depends on those bytes, so that a
+/// client cannot occupy a budget by announcing a large body.
+fn capacity_for(len: usize, announced: Option<usize>) -> usize {
+    let large = len.saturating_mul(GROWTH).max(MIN_RESERVATION);
+    match announced {
+        Some(total) if total <= SMALL => total.max(len),
+        Some(_) if len <= UNRESERVED => UNRESERVED,
+        Some(total) => large.min(total).max(len),
+        None if len <= SMALL => len.next_power_of_two(),
+        None => large,
+    }
+}
+
+/// Returns once a body that receives nothing must give way to other requests.
+async fn stalled(has_stall_timeout: bool, reservation: Option<&Reservation>) {
+    if !has_stall_timeout && reservation.is_none() {
+        return std::future::pending().await;
+    }
+    sleep(STALL_TIMEOUT).await;
+    while !has_stall_timeout && !reservation.is_some_and(Reservation::blocks_others) {
+        sleep(CONTENTION_CHECK_INTERVAL).await;
     }
 }
 

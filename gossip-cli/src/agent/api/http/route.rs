@@ -8,12 +8,12 @@ use hyper::body::Incoming;
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
-use tokio::sync::mpsc;
 
 use super::answer::{Answer, AnswerBody};
 use super::exchange::Exchange;
 use super::guard::Guard;
 use super::limiter::Slot;
+use super::pipe::pipe;
 use super::request::Body;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::state::State;
@@ -45,6 +45,11 @@ pub(crate) async fn respond(
     let (status, kind, body) = match answer {
         Ok(Answer::Json(value)) => (StatusCode::OK, "application/json", AnswerBody::json(&value)),
         Ok(Answer::Text(kind, text)) => (StatusCode::OK, kind, AnswerBody::Whole(Some(text.into()))),
+        Ok(Answer::Rendered(json)) => (StatusCode::OK, "application/json", AnswerBody::Whole(Some(json))),
+        Ok(Answer::Budgeted { json, budget }) => {
+            exchange.holds(budget);
+            (StatusCode::OK, "application/json", AnswerBody::Whole(Some(json)))
+        }
         Ok(Answer::Page { html, policy: own }) => {
             policy = own;
             (StatusCode::OK, "text/html; charset=utf-8", AnswerBody::Whole(Some(html.into())))
@@ -90,7 +95,7 @@ async fn answer(
 ) -> Result<Answer, ApiError> {
     // HEAD asks for the headers only, so no stream begins and nothing is taken out of the inbox.
     if head.method == Method::HEAD && route.is_stream() {
-        return Ok(Answer::Stream(mpsc::channel(1).1));
+        return Ok(Answer::Stream(pipe(1).1));
     }
     dispatch::answer(state, guard, route, head.uri.query().unwrap_or_default(), body, slot).await
 }

@@ -6,9 +6,9 @@ use std::marker::PhantomData;
 use gossip_api::current::{Json, Lines};
 use hyper::body::Bytes;
 use serde::Serialize;
-use tokio::sync::mpsc;
 
 use super::answer::{Answer, Reply};
+use super::pipe::{self, pipe};
 use crate::{digits, task};
 
 /// Maximum number of lines queued for a reader. If the reader is slower, the source counts the lines that it misses.
@@ -17,14 +17,14 @@ const WAITING: usize = 64;
 /// Length in bytes at which a [`Writer`] passes its chunk on.
 const CHUNK: usize = 32 << 10;
 
-/// A source of lines, in bounded batches.
+/// A source of lines, in batches of a bounded number of bytes.
 pub(crate) trait Source: Send + 'static {
     /// Waits for the next lines, of which there may be none. `None` means that no more follow. Cancel safe.
-    fn next(&mut self) -> impl Future<Output = Option<Vec<String>>> + Send;
+    fn next(&mut self) -> impl Future<Output = Option<Vec<Bytes>>> + Send;
 }
 
 /// The lines of an answer, each of which is a `T`.
-pub(crate) struct Stream<T>(mpsc::Receiver<Bytes>, PhantomData<T>);
+pub(crate) struct Stream<T>(pipe::Receiver, PhantomData<T>);
 
 impl<T> Reply<Lines<T>> for Stream<T> {
     fn into_answer(self) -> Answer {
@@ -33,11 +33,11 @@ impl<T> Reply<Lines<T>> for Stream<T> {
 }
 
 /// The writing end of a [`Stream`].
-pub(crate) struct Sender<T>(mpsc::Sender<Bytes>, PhantomData<T>);
+pub(crate) struct Sender<T>(pipe::Sender, PhantomData<T>);
 
 /// Starts an answer. At most `waiting` lines are queued for its reader.
 pub(crate) fn channel<T>(waiting: usize) -> (Sender<T>, Stream<T>) {
-    let (to, lines) = mpsc::channel(waiting);
+    let (to, lines) = pipe(waiting);
     (Sender(to, PhantomData), Stream(lines, PhantomData))
 }
 
@@ -49,14 +49,18 @@ impl<T: Json> Sender<T> {
 
     /// Waits for room, and returns a function that queues a line at once. `None` means that the reader has gone away.
     pub(crate) async fn reserve(&self) -> Option<impl FnOnce(&T)> {
-        let place = self.0.reserve().await.ok()?;
-        Some(move |line: &T| place.send(Bytes::from(text(line) + "\n")))
+        let send = self.0.reserve().await?;
+        Some(move |value: &T| send(line(value)))
     }
 
     /// Like [`Self::reserve`], for a piece of the answer's text: many lines, or a part of one.
     pub(crate) async fn reserve_text(&self) -> Option<impl FnOnce(Bytes)> {
-        let place = self.0.reserve().await.ok()?;
-        Some(move |text| place.send(text))
+        self.0.reserve().await
+    }
+
+    /// Like [`Self::send`], for a piece of the answer's text.
+    pub(crate) async fn send_text(&self, text: Bytes) -> bool {
+        self.0.send(text).await
     }
 
     /// Waits until the reader has gone away.
@@ -67,14 +71,14 @@ impl<T: Json> Sender<T> {
 
 /// The writing end of a [`Stream`] whose lines share chunks, and may be too long to be held as a whole.
 pub(crate) struct Writer<T> {
-    to: mpsc::Sender<Bytes>,
+    to: pipe::Sender,
     chunk: Vec<u8>,
     line: PhantomData<T>,
 }
 
 /// Starts an answer for a [`Writer`].
 pub(crate) fn writer<T>() -> (Writer<T>, Stream<T>) {
-    let (to, lines) = mpsc::channel(2);
+    let (to, lines) = pipe(2);
     (Writer { to, chunk: Vec::new(), line: PhantomData }, Stream(lines, PhantomData))
 }
 
@@ -113,8 +117,7 @@ impl<T: Serialize> Writer<T> {
 
     /// Waits for room, and queues the lines so far. Returns false if the reader has gone away.
     pub(crate) async fn flush(&mut self) -> bool {
-        self.chunk.is_empty() && !self.to.is_closed()
-            || self.to.send(std::mem::take(&mut self.chunk).into()).await.is_ok()
+        self.chunk.is_empty() && !self.to.is_closed() || self.to.send(std::mem::take(&mut self.chunk).into()).await
     }
 
     /// Waits until the reader has gone away.
@@ -132,8 +135,8 @@ impl<T> Stream<T> {
 
 /// Starts an answer with a line, followed by those of the source.
 pub(crate) fn start<T: Json>(first: &T, source: impl Source) -> Stream<T> {
-    let (to, lines) = mpsc::channel(WAITING);
-    task::spawn(forward(vec![text(first)], source, to));
+    let (to, lines) = pipe(WAITING);
+    task::spawn(forward(vec![line(first)], source, to));
     Stream(lines, PhantomData)
 }
 
@@ -141,12 +144,18 @@ pub(crate) fn text(line: &impl Json) -> String {
     line.to_json().to_string()
 }
 
+/// Renders a line, including its line break.
+pub(crate) fn line(value: &impl Json) -> Bytes {
+    // A slow reader may hold the line for a long time, so it must not keep spare capacity.
+    (text(value) + "\n").into_bytes().into_boxed_slice().into()
+}
+
 /// Passes lines on until the source ends or the reader goes away.
-async fn forward(first: Vec<String>, mut source: impl Source, to: mpsc::Sender<Bytes>) {
+async fn forward(first: Vec<Bytes>, mut source: impl Source, to: pipe::Sender) {
     let mut texts = first;
     loop {
         for text in texts.drain(..) {
-            if to.send(Bytes::from(text + "\n")).await.is_err() {
+            if !to.send(text).await {
                 return;
             }
         }

@@ -3,12 +3,13 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep};
 
+use super::budget::CONTENTION_CHECK_INTERVAL;
 use super::exchange::Exchange;
 
 /// Wraps a stream. A write that makes no progress for too long fails.
@@ -16,8 +17,8 @@ pub(crate) struct TimeoutStream<S> {
     stream: S,
     exchange: Arc<Exchange>,
     write_timeout: Option<Duration>,
-    /// Runs while the client reads nothing.
-    stalled: Option<Pin<Box<Sleep>>>,
+    /// While the client reads nothing: since when, and the timer of the next check.
+    stalled: Option<(Instant, Pin<Box<Sleep>>)>,
 }
 
 impl<S> TimeoutStream<S> {
@@ -39,8 +40,14 @@ impl<S> TimeoutStream<S> {
             self.stalled = None;
             return progress;
         };
-        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(write_timeout)));
-        stalled.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
+        let (since, timer) = self.stalled.get_or_insert_with(|| (Instant::now(), Box::pin(sleep(write_timeout))));
+        loop {
+            ready!(timer.as_mut().poll(cx));
+            if self.exchange.blocks_others() || self.write_timeout.is_some_and(|timeout| since.elapsed() >= timeout) {
+                return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+            }
+            timer.as_mut().reset(Instant::now() + CONTENTION_CHECK_INTERVAL);
+        }
     }
 }
 
@@ -98,6 +105,7 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
     use tokio::time::advance;
 
+    use super::super::budget::Budget;
     use super::*;
 
     const TIMEOUT: Duration = Duration::from_secs(60);
@@ -116,6 +124,23 @@ mod tests {
         exchange.enable_stall_timeout();
         let mut server = TimeoutStream::new(server, exchange, None);
         let written = tokio::time::timeout(TIMEOUT, server.write_all(b"more than fits")).await;
+        assert_eq!(written.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_response_may_stall_until_another_one_waits_for_its_memory() {
+        let budget = Budget::new(0);
+        let [mut held, mut wanted] = [(); 2].map(|()| budget.reservation());
+        held.grow_to(1).await;
+        let (_silent, server) = duplex(4);
+        let exchange = Arc::<Exchange>::default();
+        exchange.holds(budget);
+        let mut server = TimeoutStream::new(server, exchange, None);
+        let mut writing = std::pin::pin!(server.write_all(b"more than fits"));
+        assert!(tokio::time::timeout(TIMEOUT, &mut writing).await.is_err());
+
+        tokio::spawn(async move { wanted.grow_to(1).await });
+        let written = tokio::time::timeout(TIMEOUT, writing).await;
         assert_eq!(written.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 

@@ -10,6 +10,7 @@ use gossip_mesh::keys::{Written, is_hidden};
 
 use super::terms::read_lifetime;
 use crate::agent::api::error::{ApiError, of_key};
+use crate::agent::api::lists::run_blocking_if_many;
 use crate::agent::api::state::State;
 use crate::agent::content::replace;
 use crate::agent::keyname;
@@ -41,19 +42,21 @@ struct Sorted {
 pub(crate) async fn import(state: &State, request: ImportKeysWith) -> Result<ImportOutcome, ApiError> {
     let ImportKeysWith { entries, own, check: before, expires_ms, .. } = request;
     let nothing = |error: ApiError| error.prefixed("nothing was imported: ");
-    let Sorted { entries, left_out, why } = sort(state, entries, own).map_err(nothing)?;
+    let count = entries.len();
+    let Sorted { entries, left_out, why } =
+        run_blocking_if_many(count, || sort(state, entries, own)).map_err(nothing)?;
     let options = WriteOptions { expires: read_lifetime(expires_ms).map_err(nothing)?, ..WriteOptions::default() };
     if expires_ms == Some(THIS_RUN_MS)
         && let Some(shared) = entries.iter().find(|entry| entry.scope == Scope::Shared)
     {
         return Err(nothing(of_key(&shared.shown, KvError::NotOwnKey)));
     }
-    let new = check(state, &entries, before.unwrap_or_default()).map_err(nothing)?;
+    let new = run_blocking_if_many(count, || check(state, &entries, before.unwrap_or_default())).map_err(nothing)?;
     if before.is_some() {
         return Ok(ImportOutcome::Checked { new });
     }
     // The last write is on disk only when all before it are.
-    let version = match write_all(state, &entries, &options)? {
+    let version = match run_blocking_if_many(count, || write_all(state, &entries, &options))? {
         Some(last) => Some(last.saved().await?.to_string()),
         None => None,
     };

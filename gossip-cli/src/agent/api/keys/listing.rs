@@ -1,41 +1,71 @@
 //! Lists keys piece by piece, so that a large map is neither copied nor locked for long.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use gossip_api::current::{Entries, Entry, Json as _, ListKeys};
 use gossip_handle::Handle;
 use hyper::body::Bytes;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::selection::{Pages, Selection};
+use super::selection::{PAGE_BYTES, Pages, Selection};
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::answer::{Answer, Reply};
+use crate::agent::api::http::budget::SMALL;
+use crate::agent::api::http::pipe::{self, pipe};
 use crate::agent::api::state::State;
 use crate::agent::content;
 use crate::{digits, task};
 
-/// Length at which a piece of the answer is sent, in bytes.
-const PIECE: usize = 64 << 10;
 /// Length up to which an answer is sent as a whole, with its length in front, in bytes.
 const WHOLE: usize = 1 << 20;
+/// Maximum number of responses that are buffered beyond [`SMALL`] for that purpose. Further ones are sent in pieces.
+const MAX_WHOLE_LISTS: usize = 32;
 /// Maximum number of pieces queued for a slow reader.
 const WAITING: usize = 4;
 
+/// The permits to buffer a response.
+pub(crate) struct WholeLists(Arc<Semaphore>);
+
+impl Default for WholeLists {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(MAX_WHOLE_LISTS)))
+    }
+}
+
+/// Text that keeps its permit until it has been sent.
+struct Buffered {
+    text: String,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for Buffered {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
+    }
+}
+
 pub(crate) fn list(state: &State, request: ListKeys) -> Result<Listing, ApiError> {
     let pages = Pages::new(Selection::new(state, request.prefix, request.own)?);
-    Ok(Listing { handle: state.handle.clone(), pages, begun: false })
+    Ok(Listing { handle: state.handle.clone(), pages, begun: false, permits: Arc::clone(&state.whole_key_lists.0) })
 }
 
 /// Each of the `entries` is on a line of its own, so that commands can read them one at a time.
 impl Reply<Entries> for Listing {
     fn into_answer(mut self) -> Answer {
         let mut text = String::from("{\"entries\":[");
-        while text.len() < WHOLE {
-            if !self.read(&mut text) {
-                return Answer::Text("application/json", text);
-            }
+        let mut more = self.read_up_to(SMALL, &mut text);
+        let permit = more.then(|| Arc::clone(&self.permits).try_acquire_owned().ok()).flatten();
+        if permit.is_some() {
+            more = self.read_up_to(WHOLE, &mut text);
         }
-        let (to, pieces) = mpsc::channel(WAITING);
+        text.shrink_to_fit();
+        let text = Bytes::from_owner(Buffered { text, _permit: permit });
+        if !more {
+            return Answer::Rendered(text);
+        }
+
+        let (to, pieces) = pipe(WAITING);
         task::spawn(self.send(text, to));
         Answer::Pieces("application/json", pieces)
     }
@@ -47,33 +77,56 @@ pub(crate) struct Listing {
     pages: Pages,
     /// Whether an entry was written.
     begun: bool,
+    permits: Arc<Semaphore>,
 }
 
 impl Listing {
+    /// Adds entries until the text has `len` bytes, or the list ends. Returns whether more follows.
+    fn read_up_to(&mut self, len: usize, text: &mut String) -> bool {
+        while text.len() < len {
+            if !self.read(text) {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Adds the next entries to the text, or the end of the list. Returns whether more follows.
     fn read(&mut self, text: &mut String) -> bool {
-        let Self { handle, pages, begun } = self;
-        let end = text.len() + PIECE;
-        let more = handle.inspect(|node, _| {
-            pages.next(node, |key, entry| {
+        let mut rows = Vec::new();
+        let mut len = 0;
+        let more = self.handle.inspect(|node, _| {
+            self.pages.next(node, |key, entry| {
                 let key_hex = str::from_utf8(entry.key()).is_err().then(|| digits::write(entry.key()));
                 let row = Entry { key_hex, ..content::entry(key, entry) };
-                text.push_str(if std::mem::replace(begun, true) { ",\n" } else { "\n" });
-                text.push_str(&row.to_json().to_string());
-                text.len() < end
+                len += size(&row);
+                rows.push(row);
+                len < PAGE_BYTES
             })
         });
+
+        for row in rows {
+            text.push_str(if std::mem::replace(&mut self.begun, true) { ",\n" } else { "\n" });
+            text.push_str(&row.to_json().to_string());
+        }
         if !more {
             text.push_str("\n]}\n");
         }
         more
     }
 
-    /// Sends the text and then the rest of the list, as fast as the client reads.
-    async fn send(mut self, mut text: String, to: mpsc::Sender<Bytes>) {
-        let mut more = true;
-        while to.send(Bytes::from(std::mem::take(&mut text))).await.is_ok() && more {
+    /// Sends the first piece and then the rest of the list, as fast as the client reads.
+    async fn send(mut self, first: Bytes, to: pipe::Sender) {
+        let mut more = to.send(first).await;
+        while more && let Some(send) = to.reserve().await {
+            let mut text = String::new();
             more = self.read(&mut text);
+            send(text.into_bytes().into_boxed_slice().into());
         }
     }
+}
+
+fn size(row: &Entry) -> usize {
+    let siblings = row.siblings.iter().flat_map(|sibling| sibling.value.iter().chain(&sibling.value_hex));
+    row.key.len() + content::size(&row.content) + siblings.map(String::len).sum::<usize>()
 }

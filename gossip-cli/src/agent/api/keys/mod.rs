@@ -6,6 +6,7 @@ pub(super) mod import;
 pub(super) mod listing;
 pub(super) mod plain;
 mod selection;
+pub(super) mod shared_lines;
 mod terms;
 pub(super) mod typed;
 mod wait;

@@ -12,6 +12,8 @@ use crate::agent::keyname::{self, Shown};
 
 /// Maximum number of keys read under one lock of the node.
 const PAGE: usize = 512;
+/// Number of copied bytes at which a page ends earlier.
+pub(super) const PAGE_BYTES: usize = 64 << 10;
 /// A position after the last shared key: the empty key of an id that no member has.
 const AFTER_SHARED_KEYS: (Scope, &[u8]) = (Scope::Own(NodeId::from_bytes([0; 16])), b"");
 

@@ -41,6 +41,8 @@ pub(crate) async fn change(state: &State, request: ChangeKey) -> Result<Written,
         held = node.kv().key(scope, key).map(content::content);
         Ok(version)
     })?;
+    // The request's reservation has ended, so its data must not be held while the write is awaited.
+    drop(change);
     Ok(Written { content: held, ..wait.answer(state, text, written).await? })
 }
 

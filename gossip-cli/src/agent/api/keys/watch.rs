@@ -7,17 +7,16 @@ use gossip_api::current::{KeyChange, WatchKeys, WatchLine};
 use gossip_core::kv::Scope;
 use gossip_handle::Handle;
 use gossip_mesh::keys::ChangeLog;
+use hyper::body::Bytes;
 
-use super::selection::{Pages, Selection};
+use super::selection::{PAGE_BYTES, Pages, Selection};
+use super::shared_lines::Lines;
 use crate::agent::api::error::ApiError;
-use crate::agent::api::http::stream::{self, Source, Stream, text};
+use crate::agent::api::http::stream::{self, Source, Stream, line};
 use crate::agent::api::state::State;
-use crate::agent::content::last_version;
+use crate::agent::content::{self, last_version};
 use crate::agent::keyname::Shown;
 use crate::agent::line::key_change;
-
-/// Length at which a page of the list ends, in bytes.
-const PIECE: usize = 64 << 10;
 
 /// Streams the list of keys if that is asked for, and then their changes: from now on, or after a revision.
 pub(crate) fn watch(
@@ -42,7 +41,10 @@ pub(crate) fn watch(
         pages.shown = handle.inspect(|node, _| Shown::with_members(&node.members()));
     }
     let list = list.then(List::default);
-    Ok(stream::start(&first, Watcher { handle, changes, pages, run, after, list }))
+    Ok(stream::start(
+        &first,
+        Watcher { handle, changes, pages, run, after, list, shared: state.watch_lines.subscribe() },
+    ))
 }
 
 /// Parses a revision of this run, and returns its number.
@@ -85,6 +87,12 @@ struct List {
 }
 
 impl List {
+    /// Records a page. Pages of the same revision are merged, so that a long list takes little memory.
+    fn add_page(&mut self, last: (Scope, Vec<u8>), revision: u64) {
+        self.pages.pop_if(|(_, previous)| *previous == revision);
+        self.pages.push((last, revision));
+    }
+
     /// Whether the list shows this change of a key already.
     fn shows(&self, number: u64, scope: Scope, key: &[u8]) -> bool {
         let page = self.pages.partition_point(|((of, last), _)| (*of, last.as_slice()) < (scope, key));
@@ -100,10 +108,21 @@ struct Watcher {
     run: String,
     after: u64,
     list: Option<List>,
+    shared: Lines,
+}
+
+/// A change as it is read under the node's lock.
+enum Change {
+    /// Another watcher has already rendered it.
+    Rendered(Bytes),
+    Copied {
+        number: u64,
+        change: KeyChange,
+    },
 }
 
 impl Source for Watcher {
-    async fn next(&mut self) -> Option<Vec<String>> {
+    async fn next(&mut self) -> Option<Vec<Bytes>> {
         if self.list.as_ref().is_some_and(|list| list.end.is_none()) {
             return Some(self.list());
         }
@@ -121,52 +140,91 @@ impl Source for Watcher {
 
 impl Watcher {
     /// The lines of the next page of the list, or of its end.
-    fn list(&mut self) -> Vec<String> {
+    fn list(&mut self) -> Vec<Bytes> {
         let Self { handle, changes, pages, run, after, list, .. } = self;
-        let (Some(list), mut lines, mut len) = (list, Vec::new(), 0) else { return Vec::new() };
+        let Some(list) = list else { return Vec::new() };
+        let mut page = Vec::new();
+        let mut len = 0;
         handle.inspect(|node, _| {
             let revision = changes.revision(node);
             let more = pages.next(node, |key, entry| {
-                let line = last_version(entry).map(|last| text(&WatchLine::Key(key_change(key, last, Some(entry)))));
-                len += line.as_ref().map_or(0, String::len);
-                lines.extend(line);
-                len < PIECE
+                let change = last_version(entry).map(|last| key_change(key, last, Some(entry)));
+                len += change.as_ref().map_or(0, size);
+                page.extend(change);
+                len < PAGE_BYTES
             });
             match pages.last.clone().filter(|_| more) {
-                Some(last) => list.pages.push((last, revision)),
+                Some(last) => list.add_page(last, revision),
                 None => list.end = Some(revision),
             }
         });
-        list.entries += lines.len();
+
+        list.entries += page.len();
+        let mut lines: Vec<_> = page.into_iter().map(|change| line(&WatchLine::Key(change))).collect();
         if list.end.is_some() {
-            lines.push(text(&WatchLine::Listed { entries: list.entries, revision: format!("{run}-{after}") }));
+            lines.push(line(&WatchLine::Listed { entries: list.entries, revision: format!("{run}-{after}") }));
         }
         lines
     }
 
     /// The lines of the next page of changes.
-    fn read(&mut self) -> Vec<String> {
-        let Self { changes, pages: Pages { selection, shown, .. }, run, after, list, .. } = self;
+    fn read(&mut self) -> Vec<Bytes> {
+        let (lagged, changes) = self.copy_page();
+        lagged.iter().map(line).chain(changes.into_iter().map(|change| self.render(change))).collect()
+    }
+
+    /// Reads the next page of changes, and the line that reports a gap before it.
+    fn copy_page(&mut self) -> (Option<WatchLine>, Vec<Change>) {
+        let Self { changes, pages: Pages { selection, shown, .. }, run, after, list, shared, .. } = self;
         self.handle.inspect(|node, _| {
             let page = changes.page(node, *after);
             *after = page.through;
-            let (members, mut lines) = (node.members(), Vec::new());
-            if page.missed > 0 {
-                lines.push(text(&WatchLine::Lagged { missed: page.missed, revision: format!("{run}-{}", page.floor) }));
-            }
-            for (number, change) in &page.changes {
-                let is_listed = list.as_ref().is_some_and(|list| list.shows(*number, change.scope, &change.key));
-                if is_listed || !selection.holds(change.scope, &change.key, &members, shown) {
+            let lagged = (page.missed > 0)
+                .then(|| WatchLine::Lagged { missed: page.missed, revision: format!("{run}-{}", page.floor) });
+
+            let members = node.members();
+            let mut read = Vec::new();
+            let mut len = 0;
+            for (number, event) in page.changes {
+                let is_listed = list.as_ref().is_some_and(|list| list.shows(number, event.scope, &event.key));
+                if is_listed || !selection.holds(event.scope, &event.key, &members, shown) {
                     continue;
                 }
-                // The node is locked, and this is the key's last change, so the store holds its result.
-                let held = node.kv().key(change.scope, &change.key);
-                let line = key_change(shown.key(change.scope, &change.key, &members), change.version, held);
-                lines.push(text(&WatchLine::Key(KeyChange { revision: Some(format!("{run}-{number}")), ..line })));
+                let key = shown.key(event.scope, &event.key, &members);
+                if let Some(line) = shared.get(number, &key) {
+                    len += line.len();
+                    read.push(Change::Rendered(line));
+                } else {
+                    // The node is locked, and this is the key's last change, so the store holds its result.
+                    let change = key_change(key, event.version, node.kv().key(event.scope, &event.key));
+                    len += size(&change);
+                    read.push(Change::Copied { number, change });
+                }
+                if len >= PAGE_BYTES {
+                    *after = number;
+                    break;
+                }
             }
-            lines
+            (lagged, read)
         })
     }
+
+    fn render(&self, change: Change) -> Bytes {
+        let (number, change) = match change {
+            Change::Rendered(line) => return line,
+            Change::Copied { number, change } => (number, change),
+        };
+        let shared_key = self.shared.is_shared().then(|| change.key.clone());
+        let line = line(&WatchLine::Key(KeyChange { revision: Some(format!("{}-{number}", self.run)), ..change }));
+        if let Some(key) = shared_key {
+            self.shared.insert(number, key, line.clone());
+        }
+        line
+    }
+}
+
+fn size(change: &KeyChange) -> usize {
+    change.key.len() + change.content.as_ref().map_or(0, content::size)
 }
 
 #[cfg(test)]

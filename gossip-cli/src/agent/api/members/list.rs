@@ -8,6 +8,7 @@ use gossip_core::{CommandError, Instant, Members, NodeId, Route, Status};
 use gossip_member::Placement;
 
 use crate::agent::api::error::ApiError;
+use crate::agent::api::lists::{List, Rendered, with_rows};
 use crate::agent::api::names::{member_named, member_preferring, name_of};
 use crate::agent::api::state::State;
 use crate::agent::api::status::card;
@@ -20,7 +21,12 @@ struct Filter {
     tags: Vec<(String, String)>,
 }
 
-pub(crate) fn members(state: &State, request: &ListMembers) -> Result<api::Members, ApiError> {
+pub(crate) async fn members(state: &State, request: &ListMembers) -> Result<Rendered<api::Members>, ApiError> {
+    let render = || Ok(with_rows(&api::Members::default(), "members", rows(state, request)?.into_iter()));
+    state.lists.respond(List::Members, format!("{request:?}"), render).await
+}
+
+fn rows(state: &State, request: &ListMembers) -> Result<Vec<api::Member>, ApiError> {
     let filter = Filter::new(request)?;
     let skilled = request.skill.as_deref().map(|skill| card::skilled(state, skill));
     let only =
@@ -56,7 +62,7 @@ pub(crate) fn members(state: &State, request: &ListMembers) -> Result<api::Membe
         rows.collect()
     });
     members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
-    Ok(filled!(api::Members { members }))
+    Ok(members)
 }
 
 fn route_of(route: &Route<SocketAddr>) -> api::MemberRoute {

@@ -9,6 +9,7 @@ use gossip_mesh::Bytes;
 use tokio::time::Instant;
 
 use crate::agent::api::error::{ApiError, of_cancel, of_message, of_survey};
+use crate::agent::api::http::budget::Reservation;
 use crate::agent::api::http::request::bytes;
 use crate::agent::api::state::State;
 use crate::agent::line::message_id;
@@ -104,12 +105,18 @@ async fn publish_one(
     }
 }
 
-pub(crate) async fn publish(state: &State, mut publish: Publish) -> Result<Published, ApiError> {
+pub(crate) async fn publish(
+    state: &State,
+    mut publish: Publish,
+    reservation: Option<Reservation>,
+) -> Result<Published, ApiError> {
     let payload = bytes("payload", publish.payload.take(), publish.payload_hex.take())?;
     let topic = topic(&publish.topic)?;
     let (options, wait) = (options(publish.class, publish.expires_ms, publish.ordered)?, wait(&publish)?);
     let options = publish.key.as_ref().map_or(options, |key| options.key(key.as_bytes()));
     let id = publish_one(state, options, topic, payload.into()).await.map_err(|error| refusal(state, error))?;
+    // The node now accounts for the payload, so other uploads need not wait for its coverage.
+    drop(reservation);
     let mut answer = Published { topic: publish.topic, version: message_id(id), coverage: None };
     if let Some((share, within)) = wait {
         let coverage = state.handle.wait_coverage(id, share, within).await;

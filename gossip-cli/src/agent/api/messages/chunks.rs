@@ -1,12 +1,13 @@
 //! Queues and serialises events for a streaming client. For throughput, messages are written without an intermediate
-//! JSON tree, and large payloads that need no escaping are not copied.
+//! JSON tree, and large payloads that need no escaping are not copied. Other large payloads are encoded
+//! chunk by chunk, as the client reads.
 
 use std::collections::VecDeque;
-use std::io::Write as _;
 
 use gossip_mesh::Bytes;
 use gossip_mesh::messages::StoredMessage;
 
+use crate::agent::api::parts::prefix;
 use crate::agent::feed::Item;
 use crate::digits;
 
@@ -14,32 +15,70 @@ use crate::digits;
 const MAX_WEIGHT: usize = 64 << 20;
 /// Least weight of a message, so that at most 65 536 wait.
 const MESSAGE_WEIGHT: usize = 1 << 10;
-/// Weight of any other event, so that at most 64 wait. The line of a key has its value.
+/// Weight of any other event, so that at most 64 wait.
 const LINE_WEIGHT: usize = 1 << 20;
+/// Weight of each byte of such a line. Readers do not share the line of a key, which has its value, so at most 256 KiB wait.
+const LINE_BYTE_WEIGHT: usize = 256;
 /// Length at which a chunk ends, and from which a payload is a chunk of its own.
 const CHUNK: usize = 64 << 10;
+/// Maximum number of bytes that are scanned for one chunk of a payload that needs no escaping.
+const MAX_PLAIN_CHUNK: usize = 1 << 20;
 
 #[derive(Default)]
 pub(super) struct Chunks {
     /// Each item with its weight.
-    items: VecDeque<(Item, usize)>,
+    items: VecDeque<(Queued, usize)>,
     weight: usize,
-    /// A long payload and the rest of its line, which are the next chunks.
-    begun: VecDeque<Bytes>,
+    /// The message that the next chunks continue.
+    begun: Option<LongMessage>,
 }
 
-fn weight(item: &Item) -> usize {
-    match item {
-        Item::Messages { messages, .. } => {
-            messages.iter().map(|message| message.payload().len().max(MESSAGE_WEIGHT)).sum()
+enum Queued {
+    Messages { from: String, messages: Vec<StoredMessage> },
+    Line(String),
+}
+
+impl Queued {
+    fn weight(&self) -> usize {
+        match self {
+            Self::Messages { messages, .. } => {
+                messages.iter().map(|message| message.payload().len().max(MESSAGE_WEIGHT)).sum()
+            }
+            Self::Line(line) => LINE_WEIGHT.max(line.len() * LINE_BYTE_WEIGHT),
         }
-        Item::Line(_) => LINE_WEIGHT,
+    }
+}
+
+/// The unsent part of a long payload, and the rest of its line.
+struct LongMessage {
+    payload: Bytes,
+    is_text: bool,
+    rest: Vec<u8>,
+}
+
+impl LongMessage {
+    /// Encodes the next chunk of the payload, which must not be empty.
+    fn next_chunk(&mut self) -> Bytes {
+        let mut text = Vec::new();
+        if self.is_text {
+            let plain = plain_len(&self.payload[..self.payload.len().min(MAX_PLAIN_CHUNK)]);
+            if plain >= CHUNK.min(self.payload.len()) {
+                let is_boundary = |end: &usize| self.payload.get(*end).is_none_or(|byte| byte & 0xc0 != 0x80);
+                let end = (0..=plain).rev().find(is_boundary).unwrap_or(plain);
+                return self.payload.split_to(end);
+            }
+            let len = prefix(&self.payload, CHUNK / 2).len();
+            escape(&self.payload.split_to(len), &mut text);
+        } else {
+            digits::append(&self.payload.split_to(self.payload.len().min(CHUNK / 2)), &mut text);
+        }
+        text.into()
     }
 }
 
 impl Chunks {
     pub(super) fn is_empty(&self) -> bool {
-        self.items.is_empty() && self.begun.is_empty()
+        self.items.is_empty() && self.begun.is_none()
     }
 
     pub(super) fn has_room(&self) -> bool {
@@ -48,35 +87,45 @@ impl Chunks {
 
     /// Whether so much waits that a chunk gains nothing from further events.
     pub(super) fn is_long(&self) -> bool {
-        self.weight >= 256 * MESSAGE_WEIGHT || !self.begun.is_empty()
+        self.weight >= 256 * MESSAGE_WEIGHT || self.begun.is_some()
     }
 
     pub(super) fn push(&mut self, item: Item) {
-        let weight = weight(&item);
+        self.enqueue(match item {
+            Item::Messages { from, messages } => Queued::Messages { from, messages },
+            Item::Line(line) => Queued::Line(format!("{}\n", line.body)),
+        });
+    }
+
+    fn enqueue(&mut self, item: Queued) {
+        let weight = item.weight();
         self.weight += weight;
         self.items.push_back((item, weight));
     }
 
     /// Returns the next piece of text. Something must wait.
     pub(super) fn pop(&mut self) -> Bytes {
-        if let Some(begun) = self.begun.pop_front() {
-            return begun;
+        if let Some(sent) = self.begun.take_if(|begun| begun.payload.is_empty()) {
+            return sent.rest.into();
+        }
+        if let Some(begun) = &mut self.begun {
+            return begun.next_chunk();
         }
         let mut text = Vec::with_capacity(self.weight.min(CHUNK + CHUNK / 4));
         while text.len() < CHUNK
-            && self.begun.is_empty()
+            && self.begun.is_none()
             && let Some((item, weight)) = self.items.pop_front()
         {
             self.weight -= weight;
             match item {
-                Item::Messages { from, mut messages } => {
+                Queued::Messages { from, mut messages } => {
                     let written = self.write(&from, &messages, &mut text);
                     if written < messages.len() {
                         messages.drain(..written);
-                        self.put_back(Item::Messages { from, messages });
+                        self.put_back(Queued::Messages { from, messages });
                     }
                 }
-                Item::Line(line) => _ = writeln!(text, "{}", line.body),
+                Queued::Line(line) => text.extend_from_slice(line.as_bytes()),
             }
         }
         if self.items.is_empty() {
@@ -86,8 +135,8 @@ impl Chunks {
         text.into()
     }
 
-    fn put_back(&mut self, item: Item) {
-        self.push(item);
+    fn put_back(&mut self, item: Queued) {
+        self.enqueue(item);
         self.items.rotate_right(1);
     }
 
@@ -100,16 +149,18 @@ impl Chunks {
             text.extend_from_slice(&template.before_payload);
             let payload = message.payload();
             let sequence = message.id().sequence;
+            if payload.len() >= CHUNK {
+                let is_text = str::from_utf8(payload).is_ok();
+                text.extend_from_slice(if is_text { br#"","payload":""# } else { br#"","payload_hex":""# });
+                let mut rest = Vec::new();
+                template.write_rest(sequence, &mut rest);
+                self.begun = Some(LongMessage { payload: message.payload_bytes(), is_text, rest });
+                return count;
+            }
             if plain_len(payload) < payload.len() || !payload.is_ascii() && str::from_utf8(payload).is_err() {
                 write_field(b"payload", payload, text);
             } else {
                 text.extend_from_slice(br#"","payload":""#);
-                if payload.len() >= CHUNK {
-                    let mut rest = Vec::new();
-                    template.write_rest(sequence, &mut rest);
-                    self.begun.extend([message.payload_bytes(), rest.into()]);
-                    return count;
-                }
                 text.extend_from_slice(payload);
             }
             template.write_rest(sequence, text);
@@ -223,6 +274,23 @@ fn plain_len(bytes: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_payload_is_encoded_in_bounded_chunks_that_keep_characters_whole() {
+        let text = ["€".repeat(MAX_PLAIN_CHUNK / 2), "\0€".repeat(CHUNK), "x".repeat(CHUNK + 1)].concat();
+        let quoted = serde_json::to_string(&text).unwrap();
+        for (is_text, expected) in [(true, &quoted[1..quoted.len() - 1]), (false, &digits::write(text.as_bytes()))] {
+            let mut message = LongMessage { payload: text.clone().into(), is_text, rest: Vec::new() };
+            let original = message.payload.clone();
+            let mut encoded = String::new();
+            while !message.payload.is_empty() {
+                let chunk = message.next_chunk();
+                assert!(chunk.len() <= 3 * CHUNK || original.as_ptr_range().contains(&chunk.as_ptr()));
+                encoded += str::from_utf8(&chunk).unwrap();
+            }
+            assert!(encoded == expected, "is_text: {is_text}");
+        }
+    }
 
     #[test]
     fn each_character_is_escaped_as_serde_does_at_each_place() {

@@ -12,6 +12,9 @@ use crate::task;
 
 /// Maximum number of chunks queued for the connection. A long payload takes three.
 const WAITING: usize = 8;
+/// Size limit of a reader's queue in the node, of which messages get 320 MiB. By default, that queue only limits the
+/// number of messages, however large they are.
+const MAX_UNREAD_BYTES: usize = 1 << 30;
 
 /// Streams events of the kinds and topics that were asked for. The first line says that the stream has begun.
 pub(crate) fn watch(state: &State, request: WatchEventsWith) -> Stream<Event> {
@@ -21,7 +24,7 @@ pub(crate) fn watch(state: &State, request: WatchEventsWith) -> Stream<Event> {
     }
     // `lagged` is always sent: wanted events may be missing.
     let wanted = move |kind| kinds.is_empty() || kind == EventKind::Lagged || kinds.contains(&kind);
-    let mut filter = EventFilter::default();
+    let mut filter = EventFilter::default().with_max_bytes(MAX_UNREAD_BYTES);
     set_filter(&filter, &wanted);
     if !wanted(EventKind::Unacknowledged) {
         filter = filter.without_unacknowledged();
