@@ -18,7 +18,7 @@ from launcher import isolate_network, run
 from . import __doc__ as manual
 from .cluster import MAX_MEMBERS, Cluster
 from .rows import README_LABELS, TRIALS, Row
-from .sides import AGENT, README_SIDES, SERF, SIDES, Side
+from .sides import ADAPTER_PROGRAMS, AGENT, MINIMAL, README_SIDES, SERF, SIDES, Side
 
 # The traffic of the joins ends within this time.
 _SETTLE_SECONDS = 15
@@ -122,8 +122,11 @@ class Comparison:
 def build(sides: Sequence[Side], target: str) -> None:
     """With --workspace the features do not depend on the choice of sides, so no crate is built twice."""
     cargo = ["cargo", "build", "--locked", "--release", f"--target-dir={target}"]
-    if programs := [f"--bin={side.program}" for side in sides if side not in (AGENT, SERF)]:
+    if programs := [f"--bin={side.program}" for side in sides if side not in (MINIMAL, AGENT, SERF)]:
         run(*cargo, "--workspace", *dict.fromkeys(programs))
+    if MINIMAL in sides:
+        # Cargo would otherwise enable the adapters' features of the core in this program too.
+        run(*cargo, "--workspace", *(f"--exclude={name}" for name in ADAPTER_PROGRAMS), f"--bin={MINIMAL.program}")
     if AGENT in sides:
         run(*cargo, "--manifest-path=../../gossip-cli/Cargo.toml")
 

@@ -27,17 +27,19 @@ class Side:
     variables: Mapping[str, str] = field(default_factory=dict)
 
 
+MINIMAL = Side("gossip-core", "peer-gossip-core", Ability.MEMBERS)
 AGENT = Side("gossip-agent", "gossip", Ability.ALL)
 SERF = Side("Serf", "serf", Ability.MEMBERS | Ability.MESSAGES | Ability.KEYS)
 
 SIDES = [
     Side("gossip", "peer-gossip", Ability.ALL),
+    MINIMAL,
     Side("memberlist", "peer-memberlist", Ability.MEMBERS | Ability.MESSAGES | Ability.KEYS),
     Side("foca", "peer-foca", Ability.MEMBERS | Ability.MESSAGES),
     Side("foca-tuned", "peer-foca", Ability.MEMBERS | Ability.MESSAGES, variables={"TUNED": "1"}),
-    Side("chitchat", "peer-chitchat", Ability.MEMBERS | Ability.KEYS),
     AGENT,
     SERF,
+    Side("chitchat", "peer-chitchat", Ability.MEMBERS | Ability.KEYS),
     Side("gossip-encrypted", "peer-gossip", Ability.ALL, variables={"ENCRYPT": "1"}),
     Side("iroh-gossip", "peer-iroh-gossip", Ability.MESSAGES | Ability.STREAMS),
     Side("gossip-libp2p", "peer-gossip-libp2p", Ability.ALL),
@@ -46,4 +48,9 @@ SIDES = [
 ]
 
 # The sides that the README shows, in its order.
-README_SIDES = ["gossip", "memberlist", "foca", "foca-tuned", "chitchat", AGENT.name, SERF.name]
+README_SIDES = ["gossip", MINIMAL.name, "memberlist", "foca", "foca-tuned", AGENT.name, SERF.name]
+
+# The programs that enable all protocols of gossip-core.
+ADAPTER_PROGRAMS = sorted(
+    {side.program for side in SIDES if side.name.split("-")[0] == "gossip" and side not in (MINIMAL, AGENT)}
+)
