@@ -9,6 +9,12 @@ load_clients() {
     COMMITTEE_CLIENTS=100 COMMITTEE_SECONDS=$seconds "${test[@]}" committee::locks_protect
 }
 
+load_exhaustion() {
+    [ "$(ulimit -Hn)" = unlimited ] || [ "$(ulimit -Hn)" -ge 8192 ] || skip "the clients need 8192 open files"
+    build_binary
+    PYTHONPATH=.ci python3 -B -m exhaustion "$gossip"
+}
+
 load_snapshot() {
     on_release_binary --test cli snapshots::figures_for_ -- --ignored --nocapture
 }
