@@ -2,18 +2,29 @@
 
 import asyncio
 import contextlib
+import os
+import signal
 import subprocess
+import time
+from typing import Any
+from unittest import mock
 
 from gossip_mesh import Error, Mesh, WaitTimeout
 from gossip_mesh._agent import find_binary
 
-from .support import PATIENCE, Case, eventually, soon, take
+from .support import PATIENCE, Case, agent_pid, eventually, pause_agent, soon, take
+
+
+def has_offer(inbox: Any) -> bool:
+    """Whether the next read returns without a response from the agent."""
+    return bool(inbox._source._offer)
 
 
 class InboxTest(Case):
     async def test_a_program_that_polls_rarely_and_without_waiting_gets_its_messages(self) -> None:
         a = await self.member("a")
-        inbox = a.inbox()
+        with mock.patch("gossip_mesh._inbox._LINGER_SECONDS", 0.01):
+            inbox = a.inbox()
         await a.send("a", "text")
 
         async def poll() -> bool:
@@ -72,3 +83,99 @@ class InboxTest(Case):
             for text, read in (("first", waiting), ("second", delayed)):
                 await a.send("a", text)
                 self.assertEqual((await read).value, text)
+
+    async def test_a_program_that_ends_abruptly_after_a_read_has_acknowledged_its_message(self) -> None:
+        a = await self.member("a")
+        for number in range(13):
+            await a.send("a", number)
+        program = await self.program(f"""
+            import asyncio, os, signal
+            from gossip_mesh import Mesh, blocking
+
+            def read(end):
+                feed = blocking.Mesh.connect({a.address!r}).inbox()
+                os.write(1, b"%d " % feed.get().value)
+                end()
+
+            async def read_in_loop(end):
+                feed = (await Mesh.connect({a.address!r})).inbox()
+                os.write(1, b"%d " % (await feed.get()).value)
+                end()
+
+            ends = (lambda: os._exit(0), lambda: os.execlp("true", "true"), lambda: signal.raise_signal(signal.SIGTERM))
+            for end in ends * 2:
+                for run in (read, lambda end: asyncio.run(read_in_loop(end))):
+                    if not os.fork():
+                        run(end)
+                    os.wait()
+        """)
+        output, errors = await soon(program.communicate())
+        self.assertEqual([int(it) for it in output.split()], list(range(12)), errors)
+        self.assertEqual((await take(a.inbox())).value, 12)
+
+    async def check_brief_polls(self) -> None:
+        a = await self.member("a")
+        await a.send("a", "text")
+        async with a.inbox() as inbox:
+
+            async def poll() -> bool:
+                await asyncio.sleep(0.2)
+                read = asyncio.ensure_future(anext(inbox))
+                await asyncio.sleep(0)
+                read.cancel()
+                await asyncio.wait([read])
+                return not read.cancelled() and read.result().value == "text"
+
+            await eventually(poll)
+
+    async def test_reads_that_are_cancelled_immediately_get_a_waiting_message(self) -> None:
+        await self.check_brief_polls()
+
+    async def test_such_reads_also_get_it_if_the_inbox_is_released_between_them(self) -> None:
+        with mock.patch("gossip_mesh._inbox._LINGER_SECONDS", 0.01):
+            await self.check_brief_polls()
+
+    async def test_a_feed_keeps_the_inbox_while_the_program_works_between_two_reads(self) -> None:
+        a = await self.member("a")
+        await a.send("a", "text")
+        async with a.inbox() as inbox:
+            before_read = time.monotonic()
+            await take(inbox)
+            try:
+                async with a.api.stream("POST /v1/inbox/reserve"):
+                    # Only a very busy machine gets here.
+                    self.assertGreaterEqual(time.monotonic() - before_read, 3)
+            except Error as error:
+                self.assertIn("reads the inbox already", str(error))
+
+    async def test_an_idle_feed_yields_to_another_feed_of_its_process(self) -> None:
+        a = await self.member("a")
+        with mock.patch("gossip_mesh._inbox._LINGER_SECONDS", PATIENCE):
+            async with a.inbox() as first, a.inbox() as second:
+                for number, inbox in enumerate((first, second, first)):
+                    await a.send("a", number)
+                    self.assertEqual((await take(inbox)).value, number)
+
+    async def test_closing_does_not_wait_for_an_agent_that_died_after_a_read(self) -> None:
+        a = await self.member("a")
+        await a.send("a", "text")
+        # Removing the link keeps the client from reaching the agent after its restart.
+        link = self.folder / "link"
+        link.symlink_to(a.address)
+        mesh = await Mesh.connect(str(link), patience=2 * PATIENCE)
+        with mock.patch("gossip_mesh._inbox._CONFIRM_SECONDS", 2 * PATIENCE):
+            inbox = await mesh.inbox().__aenter__()
+            await eventually(lambda: asyncio.sleep(0, has_offer(inbox)))
+            pause_agent(a)
+            await inbox.get()
+            link.unlink()
+            os.kill(agent_pid(a), signal.SIGKILL)
+            await soon(mesh.close())
+
+    async def test_a_waiting_message_is_read_without_a_call_to_another_thread(self) -> None:
+        a = await self.member("a")
+        for number in range(20):
+            await a.send("a", number)
+        async with a.inbox() as inbox:
+            with mock.patch("asyncio.run_coroutine_threadsafe", side_effect=AssertionError):
+                self.assertEqual([(await take(inbox)).value for _ in range(20)], list(range(20)))

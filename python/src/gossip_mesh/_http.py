@@ -6,10 +6,11 @@ import errno
 import json
 import logging
 import os
+import socket
 import time
 import weakref
 from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
@@ -39,8 +40,8 @@ def _detach_fork() -> None:
     with open(os.devnull, "rb") as nothing:
         for connection in _open:
             # With uvloop a closed connection has no socket.
-            socket = connection.writer.get_extra_info("socket")
-            if socket and (number := socket.fileno()) >= 0:
+            endpoint = connection.writer.get_extra_info("socket")
+            if endpoint and (number := endpoint.fileno()) >= 0:
                 os.dup2(nothing.fileno(), number, inheritable=False)
 
 
@@ -84,6 +85,21 @@ class Connection:
     async def send(self, request: bytes) -> None:
         self.idle_since = None
         self.writer.write(request)
+        await self.read_head()
+
+    def duplicate(self) -> socket.socket:
+        """Returns a copy of the socket, which any thread may use."""
+        if self.writer.is_closing():
+            raise ConnectionAbortedError("the connection is closed")
+        duplicate: socket.socket = self.writer.get_extra_info("socket").dup()
+        return duplicate
+
+    def shut_down(self) -> None:
+        """Ends the connection from any thread, even while its loop is blocked."""
+        with contextlib.suppress(OSError), self.duplicate() as duplicate:
+            duplicate.shutdown(socket.SHUT_RDWR)
+
+    async def read_head(self) -> None:
         head = (await self.reader.readuntil(b"\r\n\r\n")).lower()
         if not head.startswith(b"http/1.1 "):
             raise Error(f"the answer is not from a gossip agent: {head!r:.80}")
@@ -123,6 +139,28 @@ class Connection:
                 pending = [rest]
                 for line in json.loads(b"[%b]" % b",".join(filter(None, lines))):
                     yield line
+
+
+class PreparedCall:
+    """A short request on an open connection. Any thread can send it without waiting, and may exit right afterwards."""
+
+    def __init__(self, connection: Connection, duplicate: socket.socket, request: bytes) -> None:
+        self._connection = connection
+        # Exhausting this iterator sends the request. The agent handles it even if the connection is closed by then.
+        self.sending: Iterator[int] = map(duplicate.send, [request])
+
+    def send(self) -> None:
+        """A failure is reported by `response`."""
+        with contextlib.suppress(OSError):
+            next(self.sending)
+
+    async def response(self) -> None:
+        """Waits until the request has been sent and has succeeded."""
+        try:
+            await self._connection.read_head()
+            await self._connection.body()
+        except (OSError, EOFError) as error:
+            raise Interrupted("the connection to the agent broke") from error
 
 
 class Client:
@@ -277,6 +315,26 @@ class Client:
         """Opens a stream, which ends with the block."""
         async with self._exchange(route, fields) as connection:
             yield connection.lines()
+
+    def stream_connection(self, route: str, /, **fields: object) -> contextlib.AbstractAsyncContextManager[Connection]:
+        """As `stream`, but yields the connection."""
+        return self._exchange(route, fields)
+
+    @contextlib.asynccontextmanager
+    async def prepare(self, route: str, /, **fields: object) -> AsyncIterator[PreparedCall]:
+        """Connects for a request without sending it. Raises `Interrupted` immediately if the agent is absent."""
+        self.check()
+        with contextlib.ExitStack() as stack:
+            try:
+                self._used.add(connection := await self._connect())
+                connection.idle_since = None
+                stack.callback(self._release, connection)
+                duplicate = stack.enter_context(connection.duplicate())
+            except OSError as error:
+                if error.errno in (errno.EMFILE, errno.ENFILE):
+                    raise self._unreachable(error) from None
+                raise Interrupted(f"cannot connect to the agent for {route}") from error
+            yield PreparedCall(connection, duplicate, self.encode(route, fields))
 
     @contextlib.asynccontextmanager
     async def try_stream(self, route: str, /, **fields: object) -> AsyncIterator[AsyncIterator[Json]]:

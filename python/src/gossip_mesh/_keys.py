@@ -83,7 +83,7 @@ class Keys(Session):
         return {entry["key"]: _value(entry, kind) for entry in listed["entries"] if prefix or entry["key"][:1] != "@"}
 
     def watch(self, prefix: str = "", kind: Kind = None) -> Feed[Change]:
-        """Yields the keys with a prefix, then their changes. A slow reader gets only the newest value of a key.
+        """Yields the keys with a prefix, then their changes. A slow reader may skip intermediate values of a key.
 
         Reads are cancel safe.
         """

@@ -46,7 +46,7 @@ class Session:
 
     @functools.cached_property
     def _service_api(self) -> Client:
-        """The client of workers, executors and the inbox."""
+        """The client of workers and executors."""
         return self.api.for_loop(service_loop())
 
     def _spawn(self, work: Coroutine[Any, Any, T]) -> "asyncio.Task[T]":
