@@ -30,7 +30,8 @@ impl<P: Peer> Access<P> {
         let Some(current) = self.list() else { return BTreeSet::new() };
         let known: BTreeSet<NodeId> = replaced.body.all_expelled().collect();
         let latest: BTreeSet<NodeId> = current.body.expelled.iter().map(|member| member.id).collect();
-        let has_skipped_list = current.head.number.abs_diff(replaced.head.number) != 1;
+        // Numbers do not show this, because concurrent lists reuse them.
+        let has_skipped_list = current.body.retired.len() != replaced.body.retired.len() + 1;
 
         let is_new = |id: &NodeId| {
             let cards = cards_of(*id);
