@@ -257,9 +257,8 @@ mod tests {
 
     fn changed(change: impl FnOnce(&mut Content, &mut gossip_core::kv::Pen<'_>)) -> Content {
         let id = Identity::new(NodeId::from_name("n0"), 1);
-        let mut node =
-            gossip_core::Node::new(id, 0_u64, gossip_core::Config::lan(), [1; 32], gossip_core::Instant::ZERO).unwrap();
-        let mut kv = node.kv_mut(gossip_core::Instant::ZERO);
+        let mut node = gossip_core::Node::new(id, 0_u64, gossip_core::Config::lan(), [1; 32], Instant::ZERO).unwrap();
+        let mut kv = node.kv_mut(Instant::ZERO);
         kv.update(Scope::Shared, b"k", change).unwrap();
         node.kv().content(Scope::Shared, b"k").unwrap()
     }

@@ -260,7 +260,7 @@ mod tests {
                 Message::new(id, class, &Content { topic: b"t", payload: &[0; 400], ..Content::default() }),
                 None,
             );
-            assert!(outbox.push(class, history.push(now, now, held, 7).index, 400, &Budget::NONE));
+            assert!(outbox.push(class, history.push(now, now.into(), held, 7).index, 400, &Budget::NONE));
         }
         for _ in 0..8 {
             let (mut buf, mut ids) = ([0; 600], Vec::new());
@@ -280,7 +280,12 @@ mod tests {
             let id = MessageId { origin: me.id, generation: 1, sequence };
             let content = Content { topic: b"t", payload, ..Content::default() };
             let held = StoredMessage::Content(Message::new(id, Class::Normal, &content), None);
-            assert!(outbox.push(Class::Normal, history.push(now, now, held, 7).index, payload.len(), &Budget::NONE));
+            assert!(outbox.push(
+                Class::Normal,
+                history.push(now, now.into(), held, 7).index,
+                payload.len(),
+                &Budget::NONE
+            ));
         }
         let mut write = || {
             let (mut buf, mut ids) = ([0; 600], Vec::new());

@@ -79,7 +79,7 @@ impl Run {
     /// The cluster has a label in every other history.
     fn new(seed: u64) -> Self {
         let mut machines = Machines::new(seed);
-        let admin = Admin::new(KeyPair::new(&[1; 32]), if seed % 2 == 0 { "production" } else { "" });
+        let admin = Admin::new(KeyPair::new(&[1; 32]), if seed.is_multiple_of(2) { "production" } else { "" });
         let first_key = machines.random();
         machines.add(admin.found(&first_key, &[2; 32], machines.unix_ms()), true, &CONTACTS[..2]);
         machines.start(0);
