@@ -2,19 +2,26 @@
 //! limits the memory that a slow client can hold.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll};
 
 use hyper::body::Bytes;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 
 use super::backlog::Backlog;
 
 /// Number of queued bytes at which the sender has to wait.
 const MAX_QUEUED_BYTES: usize = 256 << 10;
+/// Number of bytes that a sender may produce before it waits for another turn.
+const BYTES_PER_TURN: usize = 64 << 10;
+
+/// Senders of large responses queue here instead of in the runtime, where they would delay probes and lease renewals.
+static TURNS: Semaphore = Semaphore::const_new(2);
 
 pub(crate) struct Sender {
     chunks: mpsc::Sender<Bytes>,
     backlog: Arc<Backlog>,
+    sent_in_turn: AtomicUsize,
 }
 
 pub(crate) struct Receiver {
@@ -26,7 +33,10 @@ pub(crate) struct Receiver {
 pub(crate) fn pipe(max_chunks: usize) -> (Sender, Receiver) {
     let (sender, receiver) = mpsc::channel(max_chunks);
     let backlog = Arc::new(Backlog::new(MAX_QUEUED_BYTES));
-    (Sender { chunks: sender, backlog: Arc::clone(&backlog) }, Receiver { chunks: receiver, backlog })
+    (
+        Sender { chunks: sender, backlog: Arc::clone(&backlog), sent_in_turn: AtomicUsize::new(0) },
+        Receiver { chunks: receiver, backlog },
+    )
 }
 
 impl Sender {
@@ -42,13 +52,26 @@ impl Sender {
         let place = self.chunks.reserve().await.ok()?;
         Some(move |chunk: Bytes| {
             self.backlog.add(chunk.len());
+            self.sent_in_turn.fetch_add(chunk.len(), Relaxed);
             place.send(chunk);
         })
     }
 
     /// Waits for room, and queues a chunk. Returns false if the client has disconnected.
     pub(crate) async fn send(&self, chunk: Bytes) -> bool {
-        self.reserve().await.map(|send| send(chunk)).is_some()
+        let is_sent = self.reserve().await.map(|send| send(chunk)).is_some();
+        self.take_turn().await;
+        is_sent
+    }
+
+    /// Lets other tasks run if this sender has used up its turn. Callers of [`Self::reserve`] that produce large chunks
+    /// must call it after each one.
+    pub(crate) async fn take_turn(&self) {
+        if self.sent_in_turn.load(Relaxed) >= BYTES_PER_TURN {
+            self.sent_in_turn.store(0, Relaxed);
+            let _turn = TURNS.acquire().await;
+            tokio::task::yield_now().await;
+        }
     }
 
     /// Waits until the client has disconnected.
@@ -86,10 +109,10 @@ mod tests {
         assert!(timeout(SECOND, sender.reserve()).await.is_err());
 
         let read = poll_fn(|cx| receiver.poll_recv(cx));
-        let (sent, read) = tokio::join!(biased; timeout(SECOND, sender.send(large.clone())), read);
-        assert_eq!((sent, read), (Ok(true), Some(large.clone())));
+        let (sent, read) = tokio::join!(biased; sender.send(large.clone()), read);
+        assert_eq!((sent, read), (true, Some(large.clone())));
 
-        let (sent, ()) = tokio::join!(biased; timeout(SECOND, sender.send(large)), async { drop(receiver) });
-        assert_eq!(sent, Ok(false));
+        let (sent, ()) = tokio::join!(biased; sender.send(large), async { drop(receiver) });
+        assert!(!sent);
     }
 }

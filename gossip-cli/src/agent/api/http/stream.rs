@@ -58,6 +58,11 @@ impl<T: Json> Sender<T> {
         self.0.reserve().await
     }
 
+    /// See [`pipe::Sender::take_turn`].
+    pub(crate) async fn take_turn(&self) {
+        self.0.take_turn().await;
+    }
+
     /// Like [`Self::send`], for a piece of the answer's text.
     pub(crate) async fn send_text(&self, text: Bytes) -> bool {
         self.0.send(text).await

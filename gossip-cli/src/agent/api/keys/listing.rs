@@ -122,6 +122,7 @@ impl Listing {
             let mut text = String::new();
             more = self.read(&mut text);
             send(text.into_bytes().into_boxed_slice().into());
+            to.take_turn().await;
         }
     }
 }

@@ -59,5 +59,6 @@ async fn forward(mut source: Subscription, wanted: impl Fn(EventKind) -> bool, m
         };
         let Some(send) = send else { return };
         send(chunks.pop());
+        to.take_turn().await;
     }
 }
