@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_core::access::{AccessStatus, Invite, Refusal};
+use gossip_core::access::{AccessStatus, Invite, InviteId, Refusal};
 use gossip_core::{Instant, Node, NodeId};
 use gossip_member::{AccessSettings, Output, Stored};
 use gossip_sim::world::{Application, World};
@@ -12,6 +12,8 @@ pub(super) type Key = [u8; 32];
 pub(super) struct Machine {
     pub(super) id: NodeId,
     pub(super) invite: Invite,
+    /// The ids of the invites that the machine had before this one.
+    pub(super) former_invites: Vec<InviteId>,
     /// The cluster label, which overrides the invite's.
     pub(super) label: String,
     pub(super) contacts: Vec<usize>,
@@ -61,6 +63,7 @@ impl Machines {
             id: self.world.id(member),
             label: invite.cluster.clone(),
             invite,
+            former_invites: Vec::new(),
             contacts: contacts.to_vec(),
             access: has_disk.then(Vec::new),
         });
@@ -119,7 +122,9 @@ impl Machines {
     /// Installs an invite, and reloads the member if it is running.
     pub(super) fn reload(&mut self, member: usize, invite: &Invite) {
         self.save_access(member);
-        self.all[member].invite = invite.clone();
+        let machine = &mut self.all[member];
+        let former = std::mem::replace(&mut machine.invite, invite.clone());
+        machine.former_invites.extend(former.ticket.as_ref().map(|ticket| ticket.id()));
         let saved = self.all[member].access.clone();
         self.with(member, |node, now| node.set_access(now, invite, saved.as_deref()).unwrap());
     }

@@ -63,14 +63,17 @@ impl Run {
         }
     }
 
-    /// Expels a machine, and revokes its latest invite in case the member `at` has not seen it in use.
+    /// Expels a machine, and revokes all its invites in case the member `at` has not seen them in use.
     fn expel_at(&mut self, at: usize, outcast: usize) {
         let machine = &self.machines.all[outcast];
         let invite = machine.invite.ticket.as_ref().unwrap().id();
+        let invites = [&machine.former_invites[..], &[invite]].concat();
         self.change(at, Change::Expel { member: machine.id, all: true });
         self.expelled.insert(outcast, Revocation::Invite(invite));
-        if !self.revocations[&self.latest_key].contains(&Revocation::Invite(invite)) {
-            self.change(at, Change::Revoke { invite, all: true });
+        for invite in invites {
+            if !self.revocations[&self.latest_key].contains(&Revocation::Invite(invite)) {
+                self.change(at, Change::Revoke { invite, all: true });
+            }
         }
     }
 
