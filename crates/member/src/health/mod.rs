@@ -293,6 +293,21 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
     Problem::warning(Kind::TaskCopies, since, message, next)
 }
 
+/// Describes held tasks. Only the members that withhold their approval may know which members to remove.
+#[cfg(feature = "tasks")]
+pub(crate) fn held_tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble, approvers: &[NodeId]) -> Problem {
+    let mut problem = tasks(node, trouble);
+    if !approvers.is_empty() {
+        let approvers = names(node, approvers);
+        problem.next = format!(
+            "{}; this agent is waiting for approval from {approvers}, which may be in a minority: if the members that \
+             are down there are gone permanently, run `gossip force-leave --all-down` on {approvers}",
+            problem.next
+        );
+    }
+    problem
+}
+
 pub(crate) fn count(number: usize, one: &str, many: &str) -> String {
     format!("{number} {}", if number == 1 { one } else { many })
 }
