@@ -22,7 +22,7 @@ const OUTAGE_SYMPTOMS: &[Kind] = &[
     Kind::TaskCopies,
     Kind::TasksHeld,
 ];
-const RESOLVE_ACCESS_FIRST: &str = "resolve the `access` problem first, because it can cause this one";
+const RESOLVE_ACCESS_FIRST: &str = "resolve the problem with this agent's access first, because it can cause this one";
 
 /// Reorders the problems without dropping any. `is_excluded` says whether access control keeps this member apart from
 /// some others.
