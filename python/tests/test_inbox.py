@@ -113,6 +113,29 @@ class InboxTest(Case):
         self.assertEqual([int(it) for it in output.split()], list(range(12)), errors)
         self.assertEqual((await take(a.inbox())).value, 12)
 
+    async def test_an_agent_applies_an_acknowledgement_whose_sender_has_already_exited(self) -> None:
+        a = await self.member("a")
+        for text in ("first", "second"):
+            await a.send("a", text)
+        program = await self.program(f"""
+            import os
+            from gossip_mesh.blocking import Mesh
+            with Mesh.connect({a.address!r}).inbox() as inbox:
+                while not inbox._inner._source._offer:
+                    os.sched_yield()
+                print("offered")
+                input()
+                print(inbox.get().value)
+                os._exit(0)
+        """)
+        await self.line(program)
+        pause_agent(a)
+        try:
+            self.assertEqual((await soon(program.communicate(b"\n")))[0], b"first\n")
+        finally:
+            os.kill(agent_pid(a), signal.SIGCONT)
+        self.assertEqual((await take(a.inbox())).value, "second")
+
     async def check_brief_polls(self) -> None:
         a = await self.member("a")
         await a.send("a", "text")

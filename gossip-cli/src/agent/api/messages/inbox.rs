@@ -1,5 +1,6 @@
 //! The inbox of direct messages. A reader either consumes messages, or reserves them and acknowledges them later.
 
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,9 @@ use crate::{digits, task};
 const MAX_RESERVED: u64 = 100;
 /// Maximum time to wait for the former reader, which may be about to end.
 const HANDOVER: Duration = Duration::from_secs(1);
+/// Time for which a reservation with unacknowledged messages outlasts its reader. A reader may exit right after it has
+/// sent an acknowledgement, which uses another connection and could otherwise be overtaken by the next reader.
+const ACKNOWLEDGEMENT_GRACE: Duration = Duration::from_millis(50);
 
 /// Streams the messages that are in the inbox and those that arrive. It ends after `count` messages, if that is given.
 pub(crate) async fn take(state: &State, request: ReadInbox) -> Result<Stream<Received>, ApiError> {
@@ -52,27 +56,39 @@ async fn stream(state: &State, count: u64, run: Option<String>) -> Result<Stream
     task::spawn(async move {
         let _turn = turn;
         let mut last_shown = 0;
-        to.send(&start).await.then_some(())?;
-        for _ in 0..count {
-            let send = to.reserve().await?;
-            let next = async {
-                let Some(run) = &run else { return Some((inbox.take().await?, None)) };
-                let (number, letter) = inbox.after(last_shown).await?;
-                last_shown = number;
-                Some((letter, Some(format!("{run}-{number}"))))
-            };
-            let (letter, receipt) = tokio::select! {
-                biased;
-                () = to.closed() => return None,
-                next = next => next?,
-            };
-            let (data, data_hex) = digits::split(&letter.data);
-            let from = handle.inspect(|node, _| name_of(&node.members(), letter.from));
-            send(&Received::Direct { from, id: letter.from.to_string(), data, data_hex, receipt });
+        let streaming = async {
+            to.send(&start).await.then_some(())?;
+            for _ in 0..count {
+                let send = to.reserve().await?;
+                let next = async {
+                    let Some(run) = &run else { return Some((inbox.take().await?, None)) };
+                    let (number, letter) = inbox.after(last_shown).await?;
+                    last_shown = number;
+                    Some((letter, Some(format!("{run}-{number}"))))
+                };
+                let (letter, receipt) = tokio::select! {
+                    biased;
+                    () = to.closed() => return None,
+                    next = next => next?,
+                };
+                let (data, data_hex) = digits::split(&letter.data);
+                let from = handle.inspect(|node, _| name_of(&node.members(), letter.from));
+                send(&Received::Direct { from, id: letter.from.to_string(), data, data_hex, receipt });
+            }
+            run?;
+            to.closed().await;
+            Some(())
+        };
+        streaming.await;
+
+        let has_unacknowledged = tokio::select! {
+            biased;
+            oldest = inbox.after(0) => oldest.is_some_and(|(number, _)| number <= last_shown),
+            () = ready(()) => false,
+        };
+        if has_unacknowledged {
+            tokio::time::sleep(ACKNOWLEDGEMENT_GRACE).await;
         }
-        run?;
-        to.closed().await;
-        Some(())
     });
     Ok(lines)
 }
