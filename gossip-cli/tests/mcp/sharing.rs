@@ -87,6 +87,22 @@ fn concurrent_waits_get_their_tasks_and_each_message_once() {
 }
 
 #[test]
+fn a_wait_that_looks_for_a_task_first_keeps_its_place_before_a_later_call() {
+    let site = Site::new();
+    let (agent, mut session) = one(&site, &[]);
+    send(&agent, "gives tasks priority");
+    session.event(&["idle"], "direct");
+
+    let earlier = session.begin("wait", &json!({ "skills": ["idle"] }));
+    session.call("members", &json!({}));
+    let later = session.begin("receive_messages", &json!({ "wait_seconds": 30 }));
+    for call in [earlier, later] {
+        send(&agent, "text");
+        assert_eq!(session.read()["id"], call);
+    }
+}
+
+#[test]
 fn a_session_gets_only_its_topics_and_all_direct_messages() {
     let site = Site::new();
     let agent = site.start("a", &[]);

@@ -10,7 +10,7 @@ use rmcp::service::RequestContext;
 use rmcp::{RoleServer, tool, tool_router};
 use serde_json::{Value, json};
 use tokio::sync::OwnedMutexGuard;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::super::reservation::{Offer, OwnTask};
 use super::answer::{ITEMS, List, Outcome, answer};
@@ -149,11 +149,14 @@ impl Mesh {
             self.next_offer(skills, refused).await
         };
         let event = async {
+            let end_of_priority = Instant::now() + TASK_PRIORITY;
+            // Queue for the turn immediately, so that a later call cannot take the events that are held back.
+            self.next_event(reader, refused).await?;
             if has_priority {
                 // A model must learn that its task was stopped before it gets another one.
-                _ = timeout(TASK_PRIORITY, self.notices.arrival_of(is_stopped)).await;
+                _ = timeout_at(end_of_priority, self.notices.arrival_of(is_stopped)).await;
             }
-            self.next_event(reader, refused).await
+            Ok::<_, Failure>(())
         };
         tokio::select! {
             biased;
