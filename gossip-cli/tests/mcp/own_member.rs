@@ -3,6 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
+use gossip_conformance::child::child_command;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
@@ -136,6 +137,20 @@ fn a_second_client_with_another_environment_or_invite_gets_a_name_of_its_own() {
         [start(&site, &invite), start(&other_site, &with_new_key), start(&other_cluster, &foreign_invite)];
     assert_eq!(sessions.each_mut().map(my_name), ["coder", "coder-2", "coder"]);
     seed.wait_for_alive(&["coder", "coder-2"]);
+}
+
+#[test]
+fn sessions_of_different_clusters_keep_their_name_if_their_invites_are_in_pipes() {
+    let sites = [Site::new(), Site::new()];
+    let mut members = sites.each_ref().map(|site| {
+        let (seed, invite) = inviting(site, "seed");
+        let pipe = site.arg("invite.pipe");
+        assert!(child_command("mkfifo").args(["-m", "600", &pipe]).status().unwrap().success());
+        let mut command = command(site, &["--name", "coder", "--invite-file", &pipe]);
+        std::thread::spawn(move || std::fs::write(pipe, invite).unwrap());
+        (seed, Session::start(&mut command))
+    });
+    assert_eq!(members.each_mut().map(|(_, session)| my_name(session)), ["coder", "coder"]);
 }
 
 #[test]

@@ -132,6 +132,7 @@ struct Cluster {
     /// The label with the invite's path, or else with its contacts. These outlast a key rotation.
     origin: Option<String>,
     /// The checksum, and a hash of each key. Invites with different contacts are for the same cluster if they share one.
+    /// Empty without a valid invite, because unrelated sessions would share the checksum.
     identifiers: BTreeSet<String>,
 }
 
@@ -152,7 +153,8 @@ fn cluster_of(args: &McpArgs) -> Cluster {
     });
 
     let checksum: String = text.trim().chars().rev().take(8).collect();
-    let identifiers = invite.iter().flat_map(key_hashes).chain([checksum.clone()]).collect();
+    let identifiers =
+        invite.iter().flat_map(|invite| key_hashes(invite).into_iter().chain([checksum.clone()])).collect();
     Cluster { checksum, origin, identifiers }
 }
 
