@@ -38,7 +38,8 @@ pub(crate) fn lost<P: Peer>(
         "run `gossip snapshot save FILE` at a remaining seat, then `gossip snapshot restore FILE`; \
          docs/backup.md has the steps"
     } else {
-        "no seat has the agreed keys: recover them from a copy of a seat's committee.log or from an earlier snapshot; \
+        "no seat has the agreed keys: recover them from a copy of a seat's committee.log, or run \
+         `gossip snapshot restore FILE` with an earlier snapshot; \
          only if neither exists, `gossip delete _committee` discards them, so that you can bootstrap a new committee; \
          docs/backup.md has the steps"
     };
