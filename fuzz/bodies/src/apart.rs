@@ -30,7 +30,8 @@ pub(crate) const TAGS: [u8; 19] = [
 ];
 
 /// Further tags, which are chosen behind [`Input::escape`].
-pub(crate) const ESCAPED_TAGS: [u8; 4] = [tag::KV_DOUBTING, tag::KV_INQUIRY, tag::MESSAGE_CURSOR, tag::MESSAGE_PAGE];
+pub(crate) const ESCAPED_TAGS: [u8; 5] =
+    [tag::KV_DOUBTING, tag::KV_INQUIRY, tag::MESSAGE_CURSOR, tag::MESSAGE_PAGE, tag::KV_ABSENT];
 
 /// Values that a section must contain for its receiver to act on it.
 #[derive(Clone, Copy, Debug, Default)]
