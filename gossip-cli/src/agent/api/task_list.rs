@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use gossip_api::current::{ListTasks, SkillCounts, StateCounts, Tasks, millis};
 use gossip_core::NodeId;
-use gossip_mesh::tasks::{SkillSummary, View};
+use gossip_mesh::tasks::SkillSummary;
 use gossip_tasks::{Record, Skill, TaskId};
 
 use super::error::ApiError;
-use super::lists::{List, Rendered, run_blocking_if_many, with_rows};
+use super::lists::{List, Rendered, with_rows};
 use super::state::State;
 use super::tasks::skill;
 use crate::agent::tasks::row_with;
@@ -18,8 +18,6 @@ use crate::agent::workloads::Workloads;
 
 /// Default for the maximum number of tasks in a list.
 const LIMIT: u64 = 1000;
-/// Maximum number of rows built under one lock of the node. A list of the default length is a single page.
-const PAGE: usize = 1024;
 
 /// Lists tasks: unfinished ones first, then the latest ends.
 pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Rendered<Tasks>, ApiError> {
@@ -34,10 +32,8 @@ pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Rendered<
 }
 
 fn render(state: &State, skill: Option<&Skill>, includes_copies: bool, limit: usize, workloads: &Workloads) -> String {
-    let read = |view: &mut View<'_>, page: &[TaskId]| -> Vec<_> {
-        page.iter().filter_map(|id| row_with(view, *id, workloads)).collect()
-    };
-    let (counts, skills, listed, mut rows) = state.tasks.inspect(|view| {
+    // One lock covers the whole list, so that its order and its counts agree with its rows.
+    let (counts, skills, rows) = state.tasks.inspect(|view| {
         let mut own_origins = BTreeSet::new();
         own_origins.extend(view.tasks().counts_by_skill().map(|(origin, ..)| origin));
         own_origins.extend(view.tasks().receipts().map(|(id, _)| id.origin.id));
@@ -48,13 +44,8 @@ fn render(state: &State, skill: Option<&Skill>, includes_copies: bool, limit: us
 
         let counts = selection.count(view.tasks());
         let listed = selection.first(view.tasks(), limit);
-        let rows = read(view, &listed[..listed.len().min(PAGE)]);
-        (counts, view.by_skill(skill), listed, rows)
-    });
-    run_blocking_if_many(listed.len(), || {
-        for page in listed.chunks(PAGE).skip(1) {
-            rows.extend(state.tasks.inspect(|view| read(view, page)));
-        }
+        let rows: Vec<_> = listed.into_iter().filter_map(|id| row_with(view, id, workloads)).collect();
+        (counts, view.by_skill(skill), rows)
     });
 
     let more = counts.waiting + counts.running + counts.copies + counts.ended - rows.len();
