@@ -28,11 +28,9 @@ use crate::task;
 const MAX_ID_LEN: usize = 128;
 /// Maximum number of lines that are queued for one reader.
 const MAX_QUEUED: usize = 256;
-/// Number of queued bytes of results at which a reader gets no more. They share their memory with the task queue, but
-/// keep it in use after the queue has evicted them.
-const MAX_QUEUED_RESULT_BYTES: usize = 64 << 20;
-/// Weight of each byte of streamed output, relative to that limit. Each reader has its own copy, so at most 256 KiB wait.
-const PART_BYTE_WEIGHT: usize = 256;
+/// Number of queued bytes of streamed output at which a reader gets no more. Results do not count: they share their
+/// memory with the task queue, which could evict them if they had to wait.
+const MAX_QUEUED_OUTPUT_BYTES: usize = 256 << 10;
 /// Minimum interval between one stream's repeated requests to other members.
 const QUESTION_GAP: Duration = Duration::from_millis(2);
 
@@ -51,7 +49,7 @@ pub(super) fn watch(state: &State, request: WatchResults) -> Stream<ResultEvent>
         source: Arc::new(Source {
             mesh: state.mesh.clone(),
             lines: line_sender,
-            backlog: Backlog::new(MAX_QUEUED_RESULT_BYTES),
+            backlog: Backlog::new(MAX_QUEUED_OUTPUT_BYTES),
             question_turn: Semaphore::new(1),
         }),
         followers: JoinSet::new(),
@@ -92,7 +90,7 @@ impl Session {
         while !lines.is_empty() || self.to.flush().await {
             tokio::select! {
                 Some(queued) = lines.recv() => {
-                    self.source.backlog.remove(weight(&queued));
+                    self.source.backlog.remove(output_len(&queued));
                     let (line, result) = queued;
                     self.to.write(&line, result.as_deref().map(|result| ("result", result))).await;
                 }
@@ -177,7 +175,7 @@ impl Source {
             let part = part.map(|part| filled!(ResultPart { task: task.into(), part: part.into() }));
             let part = part.map(|part| (ResultEvent::Part(part), None));
             for (place, line) in places.zip(part.into_iter().chain(end)) {
-                self.backlog.add(weight(&line));
+                self.backlog.add(output_len(&line));
                 place.send(line);
             }
             if has_ended {
@@ -210,12 +208,12 @@ async fn locate(queue: &Queue, task: &str, partial: TaskId) -> Result<TaskId, Ap
     }
 }
 
-fn weight((line, result): &Line) -> usize {
+fn output_len((line, _): &Line) -> usize {
     match line {
         ResultEvent::Part(ResultPart { part, .. }) => {
-            PART_BYTE_WEIGHT * part.data.iter().chain(&part.data_hex).map(String::len).sum::<usize>()
+            part.data.iter().chain(&part.data_hex).map(String::len).sum::<usize>()
         }
-        _ => result.as_ref().map_or(0, |result| result.len()),
+        _ => 0,
     }
 }
 
