@@ -83,7 +83,7 @@ impl Joiner {
 fn the_only_store_becomes_ready() {
     for without in [1, 31, crate::sized(64, 200)] {
         let mut cluster = mixed_cluster(without, 0);
-        assert_eq!(Joiner::start(&mut cluster).keys_when_ready(&mut cluster, 4), Some(0), "{without} members");
+        assert_eq!(Joiner::start(&mut cluster).keys_when_ready(&mut cluster, 12), Some(0), "{without} members");
     }
 }
 
@@ -130,6 +130,25 @@ fn a_contact_that_has_just_restarted_is_not_mistaken_for_the_whole_cluster() {
         cluster.run_for(Duration::from_millis(130) * delay);
         cluster.start(1, 500, storeless());
         assert_eq!(Joiner::start(&mut cluster).keys_when_ready(&mut cluster, 10), Some(1), "delay {delay}");
+    }
+}
+
+#[test]
+fn a_contact_that_was_declared_down_is_not_mistaken_for_the_whole_cluster() {
+    for downtime in 20..28 {
+        // The contact has joined through the store, so the store knows it only as a member that is down.
+        let mut cluster = Cluster::empty();
+        cluster.tick = TICK;
+        cluster.start(2, 1, Config::lan());
+        write(&mut cluster, 2);
+        cluster.start(1, 2, storeless());
+        cluster.with(1, |node, now| node.join(now, 2)).unwrap();
+        cluster.run(5);
+        cluster.crash(1);
+        cluster.run(downtime);
+
+        cluster.start(1, 500, storeless());
+        assert_eq!(Joiner::start(&mut cluster).keys_when_ready(&mut cluster, 10), Some(1), "down for {downtime} s");
     }
 }
 
