@@ -108,6 +108,7 @@ fn waiting_for_a_majority_succeeds_with_a_warning_in_a_minority() {
     let site = Site::with_failure_detection();
     let a = site.start("a", &[]);
     let write = |wait| a.run(&["set", "k", "v", "--wait", wait]).ok().stderr;
+    a.run(&["status", "--ready", "--timeout", "60s"]).ok();
     assert_eq!(write("majority"), "");
 
     let peers = ["b", "c"].map(|name| site.start(name, &["--join", a.addr()]));
@@ -121,4 +122,14 @@ fn waiting_for_a_majority_succeeds_with_a_warning_in_a_minority() {
         assert!(warning.starts_with("warning: ") && warning.contains("--wait N"), "{warning}");
     }
     assert_eq!(a.run(&["set", "k", "v"]).ok().stderr, "");
+}
+
+#[test]
+fn waiting_for_a_majority_warns_before_the_agent_has_found_its_cluster() {
+    let site = Site::new();
+    let contact = site.start("a", &[]);
+    contact.signal(Signal::STOP);
+    let joiner = site.start("b", &["--join", contact.addr()]);
+    let warning = joiner.run(&["set", "k", "v", "--wait", "majority"]).ok().stderr;
+    assert!(warning.contains("--wait N"), "{warning}");
 }

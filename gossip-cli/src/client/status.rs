@@ -24,17 +24,19 @@ pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
 
 /// Whether the agent has refused keys, and still lacks them.
 pub(super) async fn has_partial_view(client: &Client) -> bool {
-    has_problem(client, &[Kind::PartialView]).await
+    client.call(&GetStatus).await.is_ok_and(|health| has_problem(&health, Kind::PartialView))
 }
 
-/// Whether the agent can reach fewer than half of the members, or none of the others.
+/// Whether the agent can reach fewer than half of the members, or none of the others. An agent that has just started
+/// does not know the cluster's size, so it counts as cut off while it is alone and not ready.
 pub(super) async fn is_cut_off(client: &Client) -> bool {
-    has_problem(client, &[Kind::Minority, Kind::Isolated]).await
+    let Ok(health) = client.call(&GetStatus).await else { return false };
+    let is_alone = health.members.alive == 1 && has_problem(&health, Kind::Joining);
+    is_alone || has_problem(&health, Kind::Minority) || has_problem(&health, Kind::Isolated)
 }
 
-async fn has_problem(client: &Client, kinds: &[Kind]) -> bool {
-    let Ok(health) = client.call(&GetStatus).await else { return false };
-    health.problems.iter().any(|problem| kinds.iter().any(|kind| problem.kind == kind.name()))
+fn has_problem(health: &Health, kind: Kind) -> bool {
+    health.problems.iter().any(|problem| problem.kind == kind.name())
 }
 
 fn lines(health: &Health) -> Vec<String> {

@@ -41,7 +41,7 @@ pub(super) async fn warn_in_minority(client: &Client, wait: &WaitArgs) {
     let Some(quorum @ ("majority" | "all")) = wait.wait.as_deref() else { return };
     if status::is_cut_off(client).await {
         output::warn(&format!(
-            "this agent cannot reach a majority of the cluster, and --wait {quorum} counts only live members; \
+            "this agent may be cut off from most of the cluster, and --wait {quorum} counts only live members; \
              use --wait N to require N acknowledgements"
         ));
     }
