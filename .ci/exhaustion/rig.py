@@ -24,6 +24,8 @@ MAX_WAITS = 1024 - 4
 MAX_CALLS = 2176 - 8
 # This timeout only catches hangs.
 HANG_SECONDS = 120
+MAX_ATTEMPTS = 300
+RETRY_SECONDS = 0.2
 # A busy machine may pause a process for longer than the default allows.
 CONFIG = "[membership.suspicion]\npatience = '10s'\n"
 
@@ -76,11 +78,18 @@ class Rig:
 
     async def open(self, request: Request) -> Client:
         """Sends a request that must succeed, and reads only the head of the response."""
-        client = self.connect()
-        await client.send(request)
-        status = await client.status()
-        assert status == 200, f"{request.method} {request.target}: {status} {await client.json()}"
-        return client
+        for _ in range(MAX_ATTEMPTS):
+            client = self.connect()
+            await client.send(request)
+            if (status := await client.status()) == 200:
+                return client
+            response = await client.json()
+            client.close()
+            # The committee limits its pending commands, and asks the other clients to retry.
+            if "too many commands" not in response["error"]:
+                break
+            await asyncio.sleep(RETRY_SECONDS)
+        raise AssertionError(f"{request.method} {request.target}: {status} {response}")
 
     async def open_many(self, request: Request, count: int) -> list[Client]:
         return await asyncio.gather(*(self.open(request) for _ in range(count)))
