@@ -122,6 +122,8 @@ impl<T: Serialize> Writer<T> {
 
     /// Waits for room, and queues the lines so far. Returns false if the reader has gone away.
     pub(crate) async fn flush(&mut self) -> bool {
+        // The pipe counts only a chunk's length, but a long line leaves up to as much spare capacity again.
+        self.chunk.shrink_to(CHUNK);
         self.chunk.is_empty() && !self.to.is_closed() || self.to.send(std::mem::take(&mut self.chunk).into()).await
     }
 
