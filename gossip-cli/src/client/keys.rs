@@ -63,7 +63,8 @@ pub(super) async fn resolve(client: &Client, args: ResolveArgs, json: bool) -> R
 
 pub(super) async fn delete(client: &Client, args: DeleteArgs, json: bool) -> Result<(), Failure> {
     let DeleteArgs { key, field, if_version, own, expires, wait: wait_args, .. } = args;
-    let (wait, timeout_ms) = (wait_args.wait.clone(), wait_args.timeout.map(millis));
+    let wait = wait_args.wait.clone();
+    let timeout_ms = wait_args.timeout.map(millis);
     if field.is_empty() {
         let delete = DeleteKey { key, own, if_version, wait, timeout_ms };
         return written(client, &client.call(&delete).await?, &wait_args, json).await;
