@@ -219,3 +219,52 @@ fn tombstones_wait_for_absent_stores_but_not_for_storeless_members() {
     cluster.until(120, "the tombstone is collected", |cluster| cluster.nodes[&3].kv().tombstones() == 0);
     assert_eq!(cluster.node(4).kv().len(), 0);
 }
+
+/// Node 1 is the oldest, floods its rate limit, and has `backlog` keys to send. Returns the joiner's keys once it is ready.
+#[cfg(feature = "broadcast")]
+fn join_throttled_cluster(has_other_store: bool, backlog: usize, seconds: u64) -> Option<usize> {
+    let mut cluster = Cluster::empty();
+    cluster.tick = TICK;
+    cluster.start(1, 1, Config { max_bytes_per_second: 4000, ..Config::lan() });
+    cluster.start(2, 500, if has_other_store { Config::lan() } else { storeless() });
+    write(&mut cluster, 1);
+    // As in a rolling restart, another member has joined shortly before.
+    cluster.with(2, |node, now| {
+        let mut contacts = Contacts::new(vec!["seed".into()], now);
+        let mut readiness = Readiness::new(node, now);
+        contacts.handle_resolved(node, now, "seed", Ok(vec![1]));
+        readiness.advance(node, &contacts, now);
+    });
+    cluster.run(2);
+    cluster.start(2, 501, if has_other_store { Config::lan() } else { storeless() });
+    cluster.with(2, |node, now| node.join(now, 1)).unwrap();
+    cluster.run(5);
+
+    cluster.with(1, |node, now| {
+        for number in 0..backlog {
+            node.kv_mut(now).set(Scope::Shared, &number.to_be_bytes(), &[7; 1000]).unwrap();
+        }
+    });
+    let flood = |cluster: &mut Cluster| {
+        cluster.with(1, |node, now| while node.broadcasts_mut(now).send(b"t", &[7; 1000]).is_ok() {});
+    };
+    flood(&mut cluster);
+    cluster.run(3);
+    let mut joiner = Joiner::start(&mut cluster);
+    (0..seconds).find_map(|_| {
+        flood(&mut cluster);
+        joiner.keys_when_ready(&mut cluster, 1)
+    })
+}
+
+#[cfg(feature = "broadcast")]
+#[test]
+fn a_joiner_prefers_a_store_that_is_not_throttled() {
+    assert!(join_throttled_cluster(true, 300, 10).is_some_and(|keys| keys > 0));
+}
+
+#[cfg(feature = "broadcast")]
+#[test]
+fn a_joiner_falls_back_on_the_only_store_although_it_is_throttled() {
+    assert_eq!(join_throttled_cluster(false, 2, 60), Some(3));
+}

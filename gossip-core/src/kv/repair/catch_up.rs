@@ -15,6 +15,7 @@ use crate::kv::data::context::max_writers;
 use crate::kv::gc::inquiry::Intent;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
+use crate::time::Instant;
 use crate::wire::kv::Section;
 
 /// Number of round trips allowed for exchanging the entries that differ. An entry larger than a packet is first
@@ -84,12 +85,19 @@ impl<P: Peer> KvState<P> {
         if state.coverage.is_complete() && state.entries == Entries::Checked {
             return if state.is_joining == Some(true) { CatchUp::Joining } else { CatchUp::Done };
         }
-        let has_answered = core::mem::take(&mut state.has_answered);
+        // The catch-up cannot complete without a fingerprint, so other responses do not count until one has arrived.
+        let has_answered = core::mem::take(&mut state.has_answered) && state.is_joining.is_some();
         self.catching_up = Some(state);
         if has_answered { CatchUp::Behind } else { CatchUp::Silent }
     }
 
+    /// Whether probes carry the fingerprint although `max_bytes_per_second` is exhausted.
+    pub(crate) fn offers_keys_while_throttled(&self, now: Instant) -> bool {
+        self.joiners.may_offer(now)
+    }
+
     pub(crate) fn handle_joining(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+        self.joiners.record(cx.now, from.sender.generation, cx.config.membership.suspicion.patience);
         self.steady_writes.record_joiner(cx.now);
         #[cfg(feature = "values")]
         self.request_joiner_version(cx, from);

@@ -232,9 +232,15 @@ impl<P: Peer> Node<P> {
         }
         let has_capacity = self.may_send_non_urgent();
         let has_own_probes = self.membership.has_urgent();
+        // Neither side can use a turn while `max_bytes_per_second` blocks both. If those polls counted, this node's own
+        // packets could get every turn that has capacity.
+        let is_paused = self.shared.config.max_bytes_per_second > 0
+            && self.shared.pacing.is_short()
+            && !has_own_probes
+            && self.relay.urgent.is_empty();
         let relay = &mut self.relay;
         relay.unpolled[lane as usize] = None;
-        if lane == Lane::Datagram {
+        if lane == Lane::Datagram && !is_paused {
             let may_go_first = !has_own_probes || !relay.urgent.is_empty();
             relay.has_turn = is_idle || !relay.has_turn && may_go_first;
         }

@@ -1,6 +1,9 @@
 //! A token bucket that limits the sending rate. It normally allows a burst of one second's worth of
 //! `max_bytes_per_second`. When the uplink is congested, the burst is limited to an eighth of a second at the reduced
 //! rate, because all of it may end up in the uplink's queue.
+//!
+//! Under `max_bytes_per_second`, each kind of traffic also has a guaranteed *share* of the rate, so that a busy
+//! protocol cannot starve those of lower priority. Whatever the shares leave unused is sent in order of priority.
 
 use core::time::Duration;
 
@@ -14,6 +17,10 @@ const MAX_RATE: u64 = u64::MAX / (4 * BYTE);
 const BYTE: u64 = 1_000_000;
 /// A second in microseconds.
 const SECOND: u64 = 1_000_000;
+/// Number of shares: one for each protocol and lane.
+pub(crate) const SHARES: usize = 12;
+/// How long a share can save up unused rate, which makes up for a driver that polls late.
+const SHARE_BURST: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
 pub(crate) struct Pacing {
@@ -25,6 +32,8 @@ pub(crate) struct Pacing {
     depth: u64,
     /// The available tokens. A packet may overdraw the bucket, in which case the next packet waits.
     bucket: TokenBucket,
+    /// For each share, the time from which it may send its next packet.
+    share_due_at: [Instant; SHARES],
 }
 
 impl Pacing {
@@ -32,7 +41,7 @@ impl Pacing {
         let rate = rate.min(MAX_RATE);
         let mut bucket = TokenBucket::default();
         bucket.refill(now.as_micros(), rate);
-        Self { configured: rate, rate, depth: rate * SECOND, bucket }
+        Self { configured: rate, rate, depth: rate * SECOND, bucket, share_due_at: [Instant::ZERO; SHARES] }
     }
 
     /// Sets or clears the rate limit imposed by uplink congestion.
@@ -75,6 +84,30 @@ impl Pacing {
     /// Whether the bucket is less than half full, so that only urgent packets may be sent.
     pub(crate) fn is_short(&self) -> bool {
         self.rate > 0 && self.bucket.missing() > self.depth / 2
+    }
+
+    /// Whether packets that are within their shares go first. That is so once the configured rate becomes scarce.
+    ///
+    /// They may overdraw the non-urgent half of the bucket by one datagram of `mtu` bytes. Otherwise, the lane that the
+    /// driver polls first would take every token.
+    #[inline]
+    pub(crate) fn serves_shares(&self, mtu: usize) -> bool {
+        if self.configured == 0 {
+            return false;
+        }
+        let overdraft = Some((mtu as u64).saturating_mul(BYTE)).filter(|tokens| *tokens <= self.depth / 4);
+        (self.depth / 4..=self.depth / 2 + overdraft.unwrap_or(0)).contains(&self.bucket.missing())
+    }
+
+    pub(crate) fn is_within_share(&self, now: Instant, share: usize) -> bool {
+        self.share_due_at[share] <= now
+    }
+
+    /// Charges a packet to a share that is worth `percent` of the rate. [`Self::spend`] must be called as well.
+    pub(crate) fn spend_share(&mut self, now: Instant, share: usize, percent: u64, bytes: usize) {
+        let time = Duration::from_micros((bytes as u64).saturating_mul(100 * BYTE) / (self.rate * percent).max(1));
+        let due_at = &mut self.share_due_at[share];
+        *due_at = (*due_at).max(now.saturating_sub(SHARE_BURST)) + time;
     }
 
     /// Returns when sending can resume, if it is currently blocked.
