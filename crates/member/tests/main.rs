@@ -9,6 +9,7 @@ mod disk;
 mod growth;
 mod health;
 mod inbox;
+mod minimal_members;
 mod queries;
 mod reachability;
 mod seats;

@@ -202,6 +202,25 @@ impl<'a, P: Peer> Members<'a, P> {
         state.is_some_and(MemberState::awaits_profile)
     }
 
+    /// Whether a member accepts direct messages, as far as this node knows. A member that runs only the membership
+    /// protocol announces otherwise when it receives one.
+    #[doc(hidden)]
+    pub fn accepts_direct_messages(&self, id: NodeId) -> bool {
+        self.table.find(id).is_none_or(|index| self.table.row(index).has_direct())
+    }
+
+    /// Whether a member has a key-value store, as far as this node knows.
+    #[doc(hidden)]
+    pub fn has_store(&self, id: NodeId) -> bool {
+        self.table.find(id).is_none_or(|index| self.table.row(index).has_store())
+    }
+
+    /// Whether this node is the only member that may have a key-value store.
+    #[cfg(feature = "kv")]
+    pub(crate) fn is_only_store(&self) -> bool {
+        self.len() == self.table.len() && self.table.indices().all(|it| it == ME || !self.table.row(it).has_store())
+    }
+
     /// Whether a member has metadata, but none has been received for its current generation.
     pub(crate) fn awaits_first_metadata(&self, id: NodeId) -> bool {
         let state = self.table.find(id).map(|index| self.table.state(index));

@@ -36,8 +36,7 @@ const MEMBERS_SENT_WHEN_BUSY: usize = 8;
 const MAX_SMALL_TABLE_SIZE: u64 = 64;
 
 impl<P: Peer> Membership<P> {
-    /// Pings a member only to receive the sections that are piggybacked on its ack.
-    #[cfg(feature = "kv")]
+    /// Pings a member only to exchange the sections that are piggybacked on probes.
     pub(crate) fn ping_for_state(&mut self, cx: &mut Cx<'_, P>, member: MemberIndex) {
         let to = Target::member(cx.table, member);
         self.intents.push(cx.stats, to, Intent::Ping { number: cx.rng.u32(), promise: 0 });
@@ -177,7 +176,11 @@ impl<P: Peer> Membership<P> {
                 member = %from.sender.id,
                 addr = ?from.addr,
                 "join refused: {}",
-                if applied == Applied::NoRoom { "the table has `membership.max_members`" } else { "its signature is not accepted" }
+                if applied == Applied::NoRoom {
+                    "the table has `membership.max_members`"
+                } else {
+                    "its signature was rejected"
+                }
             );
             return;
         };

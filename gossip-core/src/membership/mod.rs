@@ -16,6 +16,30 @@
 //! - A *verdict* is a declaration that a member is down.
 //! - A *relay* is a member that forwards packets to one that is not directly reachable. A member's profile lists its
 //!   relays.
+//!
+//! # Tests of the failure detector
+//!
+//! Each test below fails if its rule in `docs/membership.md` is removed. A name that contains `/` is a simulator
+//! scenario, and a seed number identifies a run of `gossip sim random --lasting`.
+//!
+//! | Rule | Test |
+//! |---|---|
+//! | Heartbeats | `missed_heartbeat_is_detected_within_two_periods` |
+//! | Indirect probes | `slow_receivers_cause_false_positives_without_confirmations_and_abstention` |
+//! | Quorum | `heavy_loss_causes_false_positives_without_vetoes_and_confirmations` |
+//! | Veto by ack | `slow_receivers_are_repeatedly_declared_down_without_vetoes` |
+//! | Veto by ping; slow peer | `membership/late` |
+//! | Sole survivor | `sole_survivor_suspects_all_peers_then_declares_them_down` |
+//! | Verification before accepting | `forged_verdicts_cause_false_positives_without_verification` |
+//! | Verification before forwarding | `membership/forge` |
+//! | Partitions; packet loss | `reconnected_member_does_not_spread_failures_detected_while_isolated` |
+//! | Local stall | seed 119 |
+//! | Slow event loop | `crash_is_detected_within_thirty_seconds_despite_slow_event_loops`, seed 774 |
+//! | Full socket buffer | `crash_looping_members_do_not_exhaust_the_socket_buffer` |
+//! | Queueing delay | `short_suspicion_timeout_adapts_to_queueing_delay` |
+//! | Receive lag | `past_receive_lag_does_not_delay_crash_detection` |
+//! | Flapping peer | `membership/pause` |
+//! | Silent peer returns | `heavy_loss_does_not_cause_repeated_roll_calls` |
 
 mod address_book;
 mod detection;
@@ -38,6 +62,7 @@ pub(crate) use intent::Intent;
 #[cfg(feature = "kv")]
 pub(crate) use join_leave::former::list::FormerMember;
 pub(crate) use table::Table;
+pub(crate) use table::absent::Absent;
 pub(crate) use table::row::{ME, MemberIndex};
 pub use table::row::{Status, Verdict};
 

@@ -88,7 +88,7 @@ impl<'a, P: Peer> Monitor<'a, P> {
     /// In a healthy cluster, this stays close to the probe interval. It grows while this node is lagging or isolated.
     /// It does not account for newer writes on the other side of a partition.
     pub fn staleness(&self) -> Duration {
-        if self.members.len() == 1 { Duration::ZERO } else { self.now.since(self.state.up_to_date_at) }
+        if self.members.is_only_store() { Duration::ZERO } else { self.now.since(self.state.up_to_date_at) }
     }
 }
 

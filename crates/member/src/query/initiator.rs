@@ -63,7 +63,7 @@ pub enum AskError {
 impl fmt::Display for AskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Timeout => f.write_str("the time for answers must be between 1 ms and 1 h"),
+            Self::Timeout => f.write_str("the query timeout must be between 1 ms and 1 h"),
             Self::TooMany => f.write_str("too many queries are in flight"),
             Self::Broadcast(error) => write!(f, "cannot send the query: {error}"),
             Self::Direct(error) => write!(f, "cannot send the request: {error}"),
@@ -118,7 +118,8 @@ impl Queries {
         self.next_id = id.wrapping_add(1);
         let members = node.members();
         let asked = members.iter().filter(|member| member.status.is_live() && header.selects(&members, member.id));
-        let open: BTreeSet<NodeId> = asked.map(|member| member.id).collect();
+        let open: BTreeSet<NodeId> =
+            asked.map(|member| member.id).filter(|id| members.accepts_direct_messages(*id)).collect();
         let counts = Counts { asked: open.len(), ..Counts::default() };
         self.pending
             .insert(id, Pending { deadline: now + query.timeout, open, replied: BTreeSet::new(), counts, only: None });

@@ -33,9 +33,9 @@ pub enum AskError {
 impl fmt::Display for AskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Timeout => f.write_str("the time for answers must be between 100 ms and 60 s"),
-            Self::NoDirect => f.write_str("direct messages are turned off"),
-            Self::Busy => f.write_str("this agent already runs a reachability test"),
+            Self::Timeout => f.write_str("the timeout must be between 100 ms and 60 s"),
+            Self::NoDirect => f.write_str("direct messages are disabled"),
+            Self::Busy => f.write_str("this agent is already running a reachability test"),
             Self::Broadcast(error) => write!(f, "cannot start the test: {error}"),
         }
     }
@@ -93,6 +93,13 @@ impl Reach {
     /// Cancels a round that this member started, without producing results.
     pub fn cancel(&mut self, round: u64) {
         self.pending.take_if(|pending| pending.round == round);
+    }
+
+    /// Stops waiting for the reports of members that accept no direct messages.
+    pub(super) fn exclude_nonparticipants<P: Peer>(&mut self, node: &Node<P>) {
+        if let Some(pending) = &mut self.pending {
+            pending.live.retain(|id| node.members().accepts_direct_messages(*id));
+        }
     }
 
     pub(super) fn handle_report(&mut self, from: NodeId, round: u64, part: Part) {

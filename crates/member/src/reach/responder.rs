@@ -66,6 +66,7 @@ impl Reach {
         let me = node.identity().id;
         let others = node.members().iter().filter(|member| member.status.is_live() && member.id != me);
         let mut targets: Vec<NodeId> = others.map(|member| member.id).collect();
+        targets.retain(|id| node.members().accepts_direct_messages(*id));
         let hasher = SipHasher13::new_with_keys(self.next_round, question.round);
         targets.sort_by_cached_key(|id| hasher.hash(id.as_bytes()));
         let (is_sampled, token) = (targets.len() > MAX_TARGETS, message::token(question.round));
@@ -104,6 +105,11 @@ impl Reach {
     /// Reports the rounds that have timed out. A round ends early once all peers have acknowledged, because there is
     /// nothing left to learn.
     pub(super) fn report_ended<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        // A member that runs only the membership protocol cannot take part, which says nothing about its links.
+        let members = node.members();
+        for round in &mut self.rounds {
+            round.links.retain(|id, _| members.accepts_direct_messages(*id));
+        }
         let has_ended = |node: &Node<P>, round: &Round| {
             let works = |(id, link): (&NodeId, &Link)| link.acknowledged && !is_direct_link_broken(node, *id);
             round.until <= now || !round.is_sampled && round.links.iter().all(works)
@@ -134,6 +140,7 @@ impl Reach {
         let max = node.directs().max_len().min(node.broadcasts().one_piece().saturating_sub(topic::REACH_REPORT.len()));
         for part in message::report(question.round, &Vec::from_iter(links), max) {
             if initiator == node.identity().id {
+                self.exclude_nonparticipants(node);
                 self.handle_message(now, initiator, &part);
             } else if let Ok(id) = node.send_to(now, initiator, port::REACHABILITY, &part) {
                 self.sent.insert(id, None);

@@ -22,7 +22,8 @@ impl Candidate {
 
     /// The members with these tags that can take a new seat.
     pub(super) fn all<P: Peer>(members: &Members<'_, P>, tags: &BTreeMap<String, String>) -> Vec<Self> {
-        let matching = members.iter().filter(|member| member.status == Status::Alive && has_tags(member, tags));
+        let alive = members.iter().filter(|it| it.status == Status::Alive && members.has_store(it.id));
+        let matching = alive.filter(|member| has_tags(member, tags));
         matching.map(|member| Self::of(&member)).filter(|candidate| !candidate.placement.is_draining).collect()
     }
 

@@ -211,7 +211,8 @@ impl<'a, P: Peer> Plan<'a, P> {
         let is_stopping = self.retiring.is_some_and(|retiring| retiring.contains(&id))
             || member.as_ref().is_some_and(|member| member.status == Status::Left || Placement::of(member).is_draining);
         if !self.committee.seats().contains(&id) {
-            let can_take_seat = is_live && !is_stopping && !self.committee.has_failing_disk(id);
+            let can_take_seat =
+                is_live && !is_stopping && !self.committee.has_failing_disk(id) && self.members.has_store(id);
             return if can_take_seat && self.goal != Goal::Resign {
                 Eligibility::Healthy
             } else {

@@ -104,7 +104,8 @@ impl<P: Peer> Broadcast<P> {
     fn set_mark(&mut self, cx: &mut Cx<'_, P>) {
         let Flow { window, followers, .. } = &mut self.flow;
         window.mark = window.last();
-        for row in cx.table.rows().filter(|row| row.status.is_live() && row.member.id != cx.me.id) {
+        let others = cx.table.rows().filter(|row| row.status.is_live() && row.member.id != cx.me.id);
+        for row in others.filter(|row| row.has_broadcast()) {
             let new = || Follower::new(row.member.generation, window.released);
             let follower = followers.entry(row.member.id).or_insert_with(new);
             if follower.generation != row.member.generation {
@@ -128,7 +129,7 @@ impl<P: Peer> Broadcast<P> {
         followers.retain(|id, follower| {
             let Some(row) = cx.table.find(*id).map(|row| cx.table.row(row)) else { return false };
             follower.review(cx.now, window, row.status.is_live());
-            row.member.generation == follower.generation && row.status != Status::Left
+            row.member.generation == follower.generation && row.status != Status::Left && row.has_broadcast()
         });
         let slowest = followers.values().filter(|it| it.is_awaited()).map(|it| it.read).fold(window.mark, u64::min);
         self.slide_window(cx, slowest);

@@ -68,6 +68,8 @@ struct ActiveSurvey {
     ends: Instant,
     next: Instant,
     asked: Vec<SampledMember>,
+    /// Number of live members that do not take part in broadcasts.
+    excluded: usize,
     done: bool,
     coverage: Coverage,
 }
@@ -193,12 +195,13 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn survey(&mut self, cx: &mut Cx<'_, P>, id: MessageId, survey: Survey) -> Result<(), BroadcastError> {
         let short = self.log.history.find(id).and_then(|index| self.log.history.short(index));
         let short = short.ok_or(BroadcastError::Gone)?;
-        let others = cx.table.live().len().saturating_sub(1);
+        let excluded = cx.table.rows().filter(|row| row.status.is_live() && !row.has_broadcast()).count();
+        let others = cx.table.live().len().saturating_sub(1 + excluded);
         if !self.receipts.make_room(survey.sample.min(others)) {
             return Err(BroadcastError::Busy { retry_after: timing::propagation_time(cx.table) });
         }
         let next = cx.now + cx.table.typical_round_trip() * 2;
-        let sample = cx.table.sample(cx.rng, survey.sample, |_| true).into_iter();
+        let sample = cx.table.sample(cx.rng, survey.sample, |row| cx.table.row(row).has_broadcast()).into_iter();
         let asked = sample.map(|row| {
             let member = cx.table.row(row).member;
             SampledMember { row, member, due: next, times: 0, has: false }
@@ -209,7 +212,7 @@ impl<P: Peer> Broadcast<P> {
         let ends = cx.now + survey.within;
         let share_ppm = survey.share_ppm;
         let next = if asked.is_empty() { cx.now } else { next };
-        let running = ActiveSurvey { id, short, token, share_ppm, ends, next, asked, done: false, coverage };
+        let running = ActiveSurvey { id, short, token, share_ppm, ends, next, asked, excluded, done: false, coverage };
         self.receipts.surveys.push(running);
         Ok(())
     }
@@ -264,8 +267,12 @@ impl ActiveSurvey {
     /// Updates the coverage, schedules the next step, and returns the next batch of members to query.
     fn ask<P: Peer>(&mut self, cx: &Cx<'_, P>) -> SmallVec<[MemberIndex; QUERY_BATCH]> {
         self.asked.retain(|asked| asked.has || cx.table.is_member(asked.row, asked.member));
+        let sampled = self.asked.len();
+        self.asked.retain(|asked| asked.has || cx.table.row(asked.row).has_broadcast());
+        self.excluded += sampled - self.asked.len();
+
         let have = self.asked.iter().filter(|asked| asked.has).count();
-        let members = cx.table.live().len().saturating_sub(1);
+        let members = cx.table.live().len().saturating_sub(1 + self.excluded);
         self.coverage = Coverage { have, asked: self.asked.len(), members };
         let all = have == self.asked.len();
         self.done = all || cx.now >= self.ends || self.coverage.at_least_ppm() >= self.share_ppm;

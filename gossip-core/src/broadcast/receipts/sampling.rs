@@ -58,7 +58,7 @@ impl<P: Peer> Broadcast<P> {
         if !(timing::settled_after(cx) * 2..timing::recent(cx) * 2).contains(&age) {
             return;
         }
-        if let Some(row) = cx.table.sample(cx.rng, 1, |_| true).first() {
+        if let Some(row) = cx.table.sample(cx.rng, 1, |row| cx.table.row(row).has_broadcast()).first() {
             self.samples.asked = Some(cx.now);
             let token = self.tokens.take();
             self.samples.open = Some(token);

@@ -264,6 +264,7 @@ impl<P: Peer> KvMut<'_, P> {
         purger.silent_until.retain(|_, until| *until > cx.now);
         let members = cx.table.rows().filter(|row| row.member.id != cx.me.id && row.status != Status::Left);
         let responsive: BTreeMap<NodeId, bool> = members
+            .filter(|row| row.has_store())
             .map(|row| (row.member.id, row.status.is_live() && !purger.silent_until.contains_key(&row.member)))
             .collect();
         purger.members = responsive.len();

@@ -29,7 +29,7 @@ const MAX_REQUESTS_PER_INTERVAL: usize = 16;
 /// Number of retries before the timeout starts to double.
 const QUICK_RETRIES: u32 = 3;
 
-/// The number of members that must acknowledge a write.
+/// The number of members that must acknowledge a write. `Majority` and `All` ignore members without a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quorum {
     /// This many other members.
@@ -79,6 +79,7 @@ impl<'a> Acks<'a> {
 
 #[derive(Debug)]
 struct Write {
+    quorum: Quorum,
     wanted: usize,
     have: usize,
     /// The members that were alive when the wait started, in ascending order, and whether each has acknowledged the
@@ -142,10 +143,10 @@ impl PendingAcks {
         self.due.first().map(|(at, _)| if left == 0 { until.max(*at) } else { *at })
     }
 
-    pub(in crate::kv) fn add<P: Peer>(&mut self, cx: &mut Cx<'_, P>, version: Version, wanted: usize) {
-        let live = cx.table.rows().filter(|row| row.status.is_live() && row.member.id != cx.me.id);
-        let mut members: Vec<(NodeId, bool)> = live.map(|row| (row.member.id, false)).collect();
+    pub(in crate::kv) fn add<P: Peer>(&mut self, cx: &mut Cx<'_, P>, version: Version, quorum: Quorum) {
+        let mut members: Vec<(NodeId, bool)> = counted_members(cx, quorum).map(|id| (id, false)).collect();
         sort(&mut members);
+        let wanted = quorum.of(members.len());
         if wanted == 0 {
             cx.events.push(Event::Acknowledged(version));
         } else {
@@ -154,7 +155,37 @@ impl PendingAcks {
                 self.ask_at(*id, cx.now, 0);
             }
         }
-        self.writes.insert(version, Write { wanted, have: 0, members });
+        self.writes.insert(version, Write { quorum, wanted, have: 0, members });
+    }
+
+    /// Stops waiting for a member that has turned out to have no store, and lowers the quorums that counted it.
+    fn exclude<P: Peer>(&mut self, cx: &mut Cx<'_, P>, member: NodeId) {
+        if !self.members.contains_key(&member) {
+            return;
+        }
+        for version in self.lacking(member).collect::<Vec<_>>() {
+            // A fixed count does not depend on the members, so the member stays listed as missing.
+            let write = self.writes.get_mut(&version).filter(|write| !matches!(write.quorum, Quorum::Count(_)));
+            let Some(write) = write else { continue };
+            write.members.retain(|(id, _)| *id != member);
+            write.wanted = write.quorum.of(write.members.len());
+            if write.is_enough() {
+                self.complete(cx, version);
+            }
+            self.release_one(member, 1);
+        }
+    }
+
+    /// Reports that a write has reached its quorum, and stops querying the remaining members.
+    fn complete<P: Peer>(&mut self, cx: &mut Cx<'_, P>, version: Version) {
+        if let Some(write) = self.writes.get_mut(&version) {
+            let members = core::mem::take(&mut write.members);
+            self.release(&members);
+            if let Some(write) = self.writes.get_mut(&version) {
+                write.members = members;
+            }
+        }
+        cx.events.push(Event::Acknowledged(version));
     }
 
     pub(in crate::kv) fn forget(&mut self, version: Version) {
@@ -192,15 +223,7 @@ impl PendingAcks {
         }
         self.release_one(by, asked - left);
         for version in enough {
-            // The quorum is reached, so stop querying the remaining members.
-            if let Some(write) = self.writes.get_mut(&version) {
-                let members = core::mem::take(&mut write.members);
-                self.release(&members);
-                if let Some(write) = self.writes.get_mut(&version) {
-                    write.members = members;
-                }
-            }
-            cx.events.push(Event::Acknowledged(version));
+            self.complete(cx, version);
         }
     }
 
@@ -264,6 +287,14 @@ impl PendingAcks {
     }
 }
 
+/// Returns the other live members from which a quorum is drawn.
+fn counted_members<'a, P: Peer>(cx: &'a Cx<'_, P>, quorum: Quorum) -> impl Iterator<Item = NodeId> + 'a {
+    let me = cx.me.id;
+    let is_fixed = matches!(quorum, Quorum::Count(_));
+    let rows = cx.table.rows().filter(move |row| row.status.is_live() && (is_fixed || row.has_store()));
+    rows.map(|row| row.member.id).filter(move |id| *id != me)
+}
+
 fn response_timeout<P: Peer>(cx: &Cx<'_, P>, member: NodeId) -> Duration {
     cx.table.find(member).map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row))
 }
@@ -284,10 +315,10 @@ impl<P: Peer> KvMut<'_, P> {
         if !self.state.context.contains(&version.dot()) {
             return Err(KvError::NoSuchWrite);
         }
-        let wanted = self.wanted(quorum)?;
+        self.check_quorum(quorum)?;
         self.forget_acks(version);
         self.check_awaited()?;
-        self.state.pending_acks.add(&mut self.cx, version, wanted);
+        self.state.pending_acks.add(&mut self.cx, version, quorum);
         Ok(())
     }
 
@@ -297,16 +328,15 @@ impl<P: Peer> KvMut<'_, P> {
     /// # Errors
     /// [`KvError::TooFewMembers`], [`KvError::TooManyAwaited`], [`KvError::Disabled`] and [`KvError::Leaving`].
     pub fn check_await(&self, quorum: Quorum) -> Result<usize, KvError> {
-        let wanted = self.wanted(quorum)?;
+        self.check_quorum(quorum)?;
         self.check_awaited()?;
-        Ok(wanted)
+        Ok(quorum.of(counted_members(&self.cx, quorum).count()))
     }
 
-    fn wanted(&self, quorum: Quorum) -> Result<usize, KvError> {
+    fn check_quorum(&self, quorum: Quorum) -> Result<(), KvError> {
         self.check_running()?;
         let others = self.cx.table.live().len().saturating_sub(1);
-        let wanted = quorum.of(others);
-        if wanted > others { Err(KvError::TooFewMembers { others }) } else { Ok(wanted) }
+        if quorum.of(others) > others { Err(KvError::TooFewMembers { others }) } else { Ok(()) }
     }
 
     fn check_awaited(&self) -> Result<(), KvError> {
@@ -321,6 +351,11 @@ impl<P: Peer> KvMut<'_, P> {
 }
 
 impl<P: Peer> KvState<P> {
+    /// Handles a member's announcement that it has no store.
+    pub(crate) fn handle_storeless(&mut self, cx: &mut Cx<'_, P>, member: NodeId) {
+        self.pending_acks.exclude(cx, member);
+    }
+
     pub(in crate::kv) fn request_acks_if_due(&mut self, cx: &mut Cx<'_, P>) {
         if self.pending_acks.poll_timeout().is_none_or(|at| at > cx.now) {
             return;

@@ -38,6 +38,8 @@ impl PendingAcks {
 }
 
 impl<P: Peer> KvState<P> {
+    pub(crate) fn handle_storeless(&mut self, _: &mut Cx<'_, P>, _: NodeId) {}
+
     pub(in crate::kv) fn request_acks_if_due(&mut self, _: &mut Cx<'_, P>) {}
 
     pub(in crate::kv) fn handle_receipt(&mut self, _: &mut Cx<'_, P>, _: &Source<'_, P>, _: &Seen<'_>) {}

@@ -1,6 +1,7 @@
 //! The member table. It supports constant-time lookup by id, address and short name, and keeps lists of the live and
 //! down members for random sampling.
 
+pub(super) mod absent;
 pub(super) mod buckets;
 pub(super) mod member_state;
 pub(super) mod row;
@@ -13,6 +14,7 @@ use core::time::Duration;
 
 use gossip_collections::{HashTable, SmallVec};
 
+use self::absent::Absent;
 use self::buckets::{Bucket, LOG_BUCKETS};
 use self::member_state::MemberState;
 use self::row::{ME, MemberIndex, NONE, Row};
@@ -151,8 +153,7 @@ impl<P: Peer> Table<P> {
             } else {
                 self.row_mut(index).knows_me = false;
                 self.state_mut(index).take_profile();
-                #[cfg(feature = "kv")]
-                self.set_storeless(index, false);
+                self.set_absent(index, Absent::NONE);
             }
         }
         let known = self.row(index);
@@ -335,10 +336,9 @@ impl<P: Peer> Table<P> {
         self.row_mut(index).knows_me = true;
     }
 
-    /// Records whether a member runs without a key-value store.
-    #[cfg(feature = "kv")]
-    pub(crate) fn set_storeless(&mut self, index: MemberIndex, is_storeless: bool) {
-        self.row_mut(index).is_storeless = is_storeless;
+    /// Records the protocols that a member does not run.
+    pub(crate) fn set_absent(&mut self, index: MemberIndex, absent: Absent) {
+        self.row_mut(index).absent = absent;
     }
 
     /// Whether the row still belongs to this generation of a member, and the member is live.

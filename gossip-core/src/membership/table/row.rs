@@ -3,6 +3,7 @@
 
 use alloc::vec::Vec;
 
+use super::absent::Absent;
 use crate::identity::{Identity, NodeId};
 use crate::peer::Peer;
 use crate::time::Instant;
@@ -91,9 +92,8 @@ pub(crate) struct Row<P> {
     /// of the full identity.
     pub(in crate::membership) knows_me: bool,
     pub(in crate::membership) frames: Frames,
-    /// Whether this generation of the member has announced that it has no key-value store.
-    #[cfg(feature = "kv")]
-    pub(crate) is_storeless: bool,
+    /// The protocols that this generation of the member has announced it does not run.
+    pub(in crate::membership) absent: Absent,
 }
 
 const _: () = assert!(size_of::<Option<Row<u64>>>() <= 64);
@@ -113,9 +113,24 @@ impl<P: Peer> Row<P> {
             status,
             knows_me: false,
             frames: Frames::Unheard,
-            #[cfg(feature = "kv")]
-            is_storeless: false,
+            absent: Absent::NONE,
         }
+    }
+
+    /// Whether the member has a key-value store, as far as this node knows.
+    pub(crate) fn has_store(&self) -> bool {
+        !self.absent.has(Absent::STORE)
+    }
+
+    /// Whether the member accepts direct messages, as far as this node knows.
+    pub(crate) fn has_direct(&self) -> bool {
+        !self.absent.has(Absent::DIRECT)
+    }
+
+    /// Whether the member takes part in broadcasts, as far as this node knows.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn has_broadcast(&self) -> bool {
+        !self.absent.has(Absent::BROADCAST)
     }
 
     /// Whether the member knows this node's generation, so that packets to it can identify this node by a 4-byte hash.
