@@ -8,7 +8,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::card::Card;
+use super::card::{Card, Entry};
 use super::list::List;
 use super::state::Access;
 use crate::identity::NodeId;
@@ -20,7 +20,7 @@ impl<P: Peer> Access<P> {
         self.replaced.take().map(ReplacedList)
     }
 
-    /// Returns the other members that were expelled after `replaced`, and that are not known to have been readmitted.
+    /// Returns the other members that were expelled after `replaced`, unless this node knows of their readmission.
     /// `cards_of` returns a member's cards (certificates).
     pub(crate) fn expelled_since(
         &self,
@@ -41,8 +41,35 @@ impl<P: Peer> Access<P> {
             let is_expelled_again = || (has_skipped_list || latest.contains(id)) && is_admitted_by(replaced);
             (!known.contains(id) || is_expelled_again()) && !is_admitted_by(current)
         };
-        current.body.all_expelled().filter(|id| *id != self.card.member()).filter(is_new).collect()
+        let named = current.body.all_expelled().filter(is_new);
+        let unnamed = readmitted(replaced, current).filter(|id| {
+            let mut cards = cards_of(*id);
+            cards.retain(|card| card.is_valid(&self.realm));
+            let was_removed = |card: &Card| is_removed_between(replaced, current, &card.entry);
+            cards.iter().any(was_removed) && !cards.iter().any(|card| admits_invite_of(current, &card.entry))
+        });
+        named.chain(unnamed).filter(|id| *id != self.card.member()).collect()
     }
+}
+
+/// Returns the members that may have been expelled and readmitted between two lists: the later list keeps them under an
+/// invite that is newer than the earlier list.
+///
+/// The later list must not name them as expelled, because released members would remove them from the committee.
+fn readmitted<'a>(earlier: &'a List, later: &'a List) -> impl Iterator<Item = NodeId> + 'a {
+    let entries = later.body.kept.iter().map(|(entry, _)| entry);
+    entries.filter(|entry| entry.invite.number > earlier.head.number).map(|entry| entry.member)
+}
+
+/// Whether a change between two lists has revoked this entry's invite without keeping the entry, as an expulsion does.
+fn is_removed_between(earlier: &List, later: &List, entry: &Entry) -> bool {
+    let is_revoked = later.body.closed.iter().any(|(_, id)| *id == entry.invite.id);
+    is_revoked && admits_invite_of(earlier, entry) && !admits_invite_of(later, entry)
+}
+
+/// Like [`List::admits`], but false if the list keeps the member's key only under another invite.
+fn admits_invite_of(list: &List, entry: &Entry) -> bool {
+    list.check_invite(&entry.invite, list.head.date).is_ok() || list.body.kept.iter().any(|(kept, _)| kept == entry)
 }
 
 /// An access list that a later one has replaced.

@@ -139,6 +139,10 @@ impl Machines {
         self.all[member].access = backup.access;
     }
 
+    pub(super) fn wipe(&mut self, member: usize) {
+        self.restore(member, Backup { stored: Stored::default(), access: Some(Vec::new()) });
+    }
+
     pub(super) fn partition(&mut self, sides: usize) {
         println!("{:?}: partition {:08b}", self.world.now(), sides & 0xff);
         self.sides = sides;

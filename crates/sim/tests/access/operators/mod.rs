@@ -13,6 +13,7 @@
 
 mod checks;
 mod machines;
+mod readmission;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
