@@ -76,6 +76,9 @@ pub struct Settings<P> {
     /// A short identifier shared by all members on one machine. Task replicas and committee seats are spread across
     /// machines where possible.
     pub host: Option<String>,
+    /// The version that the member reports. The simulator fixes it, because its length affects the size of packets.
+    #[doc(hidden)]
+    pub version: &'static str,
     /// The committee to bootstrap if the cluster has none. Use the same value on all members.
     #[cfg(feature = "committee")]
     pub committee: Option<Declared>,
@@ -131,6 +134,7 @@ impl<P> Settings<P> {
             #[cfg(feature = "tasks")]
             horizons: std::num::NonZeroU32::MIN,
             host: None,
+            version: env!("CARGO_PKG_VERSION"),
             #[cfg(feature = "committee")]
             committee: None,
         }
@@ -165,8 +169,10 @@ impl fmt::Display for OpenError {
         match self {
             Self::Config(error) => write!(f, "invalid configuration: {error}"),
             Self::Profile(error) => error.fmt(f),
-            Self::Certificate => f.write_str("the certificate of the key pair is for another member or cluster"),
-            Self::OtherId => f.write_str("this transport gives the member its id, so it cannot have a key pair"),
+            Self::Certificate => f.write_str("the key pair's certificate is for another member or cluster"),
+            Self::OtherId => {
+                f.write_str("this transport assigns the member's id, so the member cannot have a key pair")
+            }
             Self::Snapshot(error) => write!(f, "cannot restore the snapshot: {error}"),
             Self::Journal(error) => write!(f, "cannot restore the journal: {error}"),
             #[cfg(feature = "access")]
@@ -338,7 +344,7 @@ fn local_placement<P>(settings: &Settings<P>, stored: Option<&Stored>) -> Placem
         has_disk: Some(stored.is_some()),
         first_generation: stored.and(settings.first_generation),
         host: settings.host.clone(),
-        version: Some(env!("CARGO_PKG_VERSION").into()),
+        version: Some(settings.version.into()),
         ..Placement::default()
     }
 }

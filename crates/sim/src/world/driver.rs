@@ -23,6 +23,7 @@ impl<A> World<A> {
         let generation = self.generation(member) + 1;
         let mut settings = Settings::new(profile, generation, member as u64, Config::lan(), self.lab.wall_clock());
         settings.id = Some(self.lab.id(member));
+        settings.version = crate::MEMBER_VERSION;
         settings
     }
 

@@ -23,6 +23,7 @@ impl World<'_> {
         let profile = Profile::new(&name(node, self.seed), BTreeMap::new()).map_err(|error| error.to_string())?;
         let mut settings =
             Settings::new(profile, machine.generation, machine.address, self.spec.config.clone(), unix_ms);
+        settings.version = crate::MEMBER_VERSION;
         if let Some(member) = &self.spec.member {
             settings.horizons = member.horizons;
             settings.tasks.max_bytes = member.task_memory.unwrap_or(settings.tasks.max_bytes);
