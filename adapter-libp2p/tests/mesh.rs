@@ -1,16 +1,11 @@
-//! A whole member of `gossip-mesh` over libp2p. Its transport is compiled here from its source: the feature `libp2p`
-//! would make every program of the workspace wait for libp2p.
-
-#[allow(unreachable_pub, reason = "it is public in its own crate")]
-#[path = "../../gossip-mesh/src/transport/libp2p.rs"]
-mod transport;
+//! A whole member of `gossip-mesh`, with its `libp2p` feature.
 
 #[path = "../../gossip-mesh/tests/program.rs"]
 mod program;
 
 use futures_lite::StreamExt as _;
 use gossip_conformance::timeouts::LIMIT;
-use gossip_mesh::BoxError;
+use gossip_mesh::{BoxError, libp2p as transport};
 use libp2p::core::transport::MemoryTransport;
 use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
