@@ -211,6 +211,8 @@ impl Drop for Ends<'_> {
 #[test]
 fn locks_protect_files_while_agents_fail() {
     const LOCKS: usize = 5;
+    // Every third round pauses an agent, and the others kill one. Even the shortest run includes both faults.
+    const FIRST_PAUSE: usize = 2;
     const WRITE: &str =
         "echo \"$GOSSIP_LOCK_TOKEN begin\" >> \"$0\"; sleep 0.02; echo \"$GOSSIP_LOCK_TOKEN end\" >> \"$0\"";
     let clients = number("COMMITTEE_CLIENTS", sized(3, 10)) as usize;
@@ -256,7 +258,7 @@ fn locks_protect_files_while_agents_fail() {
             let failing = random(names.len());
             let contact = (failing + 1) % names.len();
             progress();
-            if rounds % 3 == 0 {
+            if rounds % 3 == FIRST_PAUSE {
                 agents[failing].signal(Signal::STOP);
                 agents[contact].poll("its failure", |agent| (agent.status_of(names[failing])? == "down").then_some(()));
                 progress();
@@ -268,7 +270,7 @@ fn locks_protect_files_while_agents_fail() {
                 let again = start(&site, names[failing], Some(&agents[contact]));
                 agents.insert(failing, again);
             }
-            if Instant::now() >= end {
+            if rounds >= FIRST_PAUSE && Instant::now() >= end {
                 break;
             }
         }

@@ -79,7 +79,8 @@ fn a_member_that_the_others_see_elsewhere_says_so() {
     let b = site.start("b", &["--advertise", "127.0.0.7", "--join", a.addr()]);
     let seen = b.poll("where it is seen", |agent| agent.info()["seen_at"].as_str().map(ToString::to_string));
     assert!(seen.starts_with("127.0.0.1:"), "{seen}");
-    assert!(b.log().contains(&seen) && b.log().contains(b.addr()), "{}", b.log());
+    let log = b.poll("the warning", |agent| Some(agent.log()).filter(|log| log.contains(&seen)));
+    assert!(log.contains(b.addr()), "{log}");
 }
 
 #[test]

@@ -267,7 +267,9 @@ fn assert_new_address_spreads(config: &Config, may_move: fn(&Node<u64>) -> bool)
             let mut alone = Cluster::empty();
             alone.now = cluster.now;
             alone.nodes.insert(mover, cluster.nodes.remove(&mover).unwrap());
+            let deadline = cluster.now + Duration::from_secs(600);
             while !may_move(&alone.nodes[&mover]) {
+                assert!(cluster.now < deadline, "member {mover} of {size} never met the condition for moving");
                 alone.step();
                 cluster.step();
             }

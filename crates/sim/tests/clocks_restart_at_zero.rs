@@ -4,7 +4,7 @@ use gossip_sim::weather::{Conditions, Examination, draw, draw_lasting, examine};
 
 /// The bounds that no run may miss. The others are estimates of time and traffic.
 const SAFETY: [&str; 4] = ["kv.lost", "kv.resurrected", "broadcast.missed", "broadcast.duplicated"];
-/// The percentage of runs that may miss an estimate. `.ci/judge` allows the same for all random runs.
+/// The percentage of runs that may miss an estimate. `.ci/simulations` allows the same for all random runs.
 const MAX_OUTSIDE_PERCENT: usize = 5;
 
 /// Runs the first `count` scenarios of at most `max_nodes` nodes that reset a clock, and returns those that miss a bound.
