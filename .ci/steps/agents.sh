@@ -11,7 +11,7 @@ clients_mcp() {
     python3 -m venv "$tools"
     "$tools/bin/pip" install -q --disable-pip-version-check mcp==2.4.1
     build_binary
-    "$tools/bin/python" .ci/mcp-client "$gossip"
+    "$tools/bin/python" system-tests/mcp_client.py "$gossip"
 }
 
 # Installs the wheel outside the checkout. WHEEL names a wheel that is built already, and PYTHON another interpreter.
@@ -59,14 +59,14 @@ clients_pythons() {
     done
 }
 
-# Runs a module of .ci/job_queue. Takes the interpreter, and the module's name.
+# Runs a module of system-tests/job_queue. Takes the interpreter, and the module's name.
 job_queue() {
     build_binary
-    PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=.ci:python/src:python/examples "$1" -m "job_queue.$2" "$gossip"
+    PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=system-tests:python/src:python/examples "$1" -m "job_queue.$2" "$gossip"
 }
 
 load_jobs() {
-    job_queue python3 crowd
+    job_queue python3 concurrency
 }
 
 crashes_django() {
@@ -81,7 +81,7 @@ clients_node() {
     need npm "install Node.js 20 or later"
     need curl "Debian has it in curl"
     build_binary
-    .ci/node "$gossip"
+    system-tests/nodejs_client.sh "$gossip"
 }
 
 # This part counts as skipped if one of its tests is. The step `clients` has those that need Chromium or Node.js.
@@ -138,21 +138,21 @@ need_namespaces() {
     need nft "Debian has it in nftables"
 }
 
-# Runs a module of .ci/nemesis, or .ci/thin_link. Takes its name and its options.
+# Runs a system test that needs network namespaces. Takes the name of its module, and its options.
 in_namespaces() {
     need_namespaces
     python3 -c 'from asyncio import TaskGroup' 2> /dev/null || skip "Python 3.11 is missing"
     build_binary
-    PYTHONPATH=.ci python3 -B -m "$1" "$gossip" "${@:2}"
+    PYTHONPATH=system-tests python3 -B -m "$1" "$gossip" "${@:2}"
 }
 
-# Takes options of .ci/nemesis.
+# Takes options of system-tests/nemesis.
 nemesis() {
     local run
     for run in $(seq "$(size 1 3)"); do
         in_namespaces nemesis "$@" --seed $((seed + run)) --seconds "$(size 45 120)"
     done
-    PYTHONPATH=.ci python3 -B -m unittest -q nemesis.test_checkers
+    PYTHONPATH=system-tests python3 -B -m unittest -q nemesis.test_checkers
 }
 
 nemesis_plain() {
@@ -173,7 +173,7 @@ nemesis_rollouts() {
     # Ten rollouts with tasks that outlast each drain take seven minutes.
     ! $long || in_namespaces nemesis.backlog --seed "$seed"
     # Seven kills take eleven minutes.
-    ! $long || in_namespaces nemesis.attrition --seed "$seed"
+    ! $long || in_namespaces nemesis.seat_replacement --seed "$seed"
 }
 
 mixed_rollout() {
@@ -190,24 +190,24 @@ networks_hosts() {
 networks_pods() {
     python3 -c 'import yaml' 2> /dev/null || skip "PyYAML is missing: Debian has it in python3-yaml"
     need curl "Debian has it in curl"
-    in_namespaces nemesis.pods gossip-cli/packaging
+    in_namespaces nemesis.statefulset gossip-cli/packaging
 }
 
 # The runs mostly wait, so they go side by side.
 networks_places() {
     need_namespaces
     build_binary
-    seq "$seed" $((seed + $(size 1 5))) | GOSSIP_BIN=$gossip xargs -P 6 -n 1 .ci/networks --seed
+    seq "$seed" $((seed + $(size 1 5))) | GOSSIP_BIN=$gossip xargs -P 6 -n 1 system-tests/nat_traversal.py --seed
 }
 
 networks_thin() {
     [ -c /dev/net/tun ] || skip "the shaped link needs /dev/net/tun"
     if $long; then
-        in_namespaces thin_link --links 256:0.05,256:2,1000:0.05,1000:2
+        in_namespaces low_bandwidth --links 256:0.05,256:2,1000:0.05,1000:2
         # Fast links need more processor time, and a late shaper drops packets that a real link would carry.
-        in_namespaces thin_link --links 5000:0.05,5000:2,20000:0.05,20000:2 --jobs 2
-        in_namespaces thin_link --links 1000:0.1 --variants sealed,relay,nat
+        in_namespaces low_bandwidth --links 5000:0.05,5000:2,20000:0.05,20000:2 --jobs 2
+        in_namespaces low_bandwidth --links 1000:0.1 --variants sealed,relay,nat
     else
-        in_namespaces thin_link --links 256:0.05,1000:2 --jobs 10
+        in_namespaces low_bandwidth --links 256:0.05,1000:2 --jobs 10
     fi
 }

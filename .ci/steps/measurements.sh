@@ -12,7 +12,7 @@ load_clients() {
 load_exhaustion() {
     [ "$(ulimit -Hn)" = unlimited ] || [ "$(ulimit -Hn)" -ge 8192 ] || skip "the clients need 8192 open files"
     build_binary
-    PYTHONPATH=.ci python3 -B -m exhaustion "$gossip"
+    PYTHONPATH=system-tests python3 -B -m exhaustion "$gossip"
 }
 
 load_snapshot() {
@@ -60,10 +60,10 @@ run_comparison() {
     local tools=$target/compare
     python3 -m venv "$tools"
     "$tools/bin/pip" install -q --disable-pip-version-check -r benches/compare/requirements.txt mypy==2.5.0
-    MYPYPATH=python/src:.ci "$tools/bin/mypy" --strict --config-file benches/compare/mypy.ini \
+    MYPYPATH=python/src:system-tests "$tools/bin/mypy" --strict --config-file benches/compare/mypy.ini \
         --cache-dir "$tools/mypy" benches/compare
     # An installed package has its bytecode, so the time of an import must not include the compiler's.
-    PYTHONPATH=benches:python/src:.ci PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$(realpath "$tools")/bytecode \
+    PYTHONPATH=benches:python/src:system-tests PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$(realpath "$tools")/bytecode \
         "$tools/bin/python" -m "$@"
 }
 

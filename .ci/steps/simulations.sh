@@ -38,7 +38,7 @@ random_thin() {
 
 thresholds_smallest() {
     build_binary
-    .ci/judge "$gossip" smallest
+    .ci/simulations "$gossip" smallest
 }
 
 # Runs a command that checks thresholds. They are calibrated for the first seeds, so --seed has no effect.
@@ -53,14 +53,14 @@ thresholds_large() {
 }
 
 thresholds_sealed() {
-    check_thresholds .ci/judge "$gossip" sealed
+    check_thresholds .ci/simulations "$gossip" sealed
 }
 
 random_nodes() {
     build_binary
     # These seeds must meet every bound. Of the others, a few may miss one on time or bytes.
     "$gossip" sim weather --no-shrink --seeds 1..10
-    .ci/judge "$gossip" weather "$(seeds 60 1000)"
+    .ci/simulations "$gossip" weather "$(seeds 60 1000)"
 }
 
 random_lasting() {
@@ -92,7 +92,7 @@ layers_committees() {
 }
 
 layers_liars() {
-    COMMITTEE_SEEDS=$(seeds 5 200) tests --test committee-unit voter::byzantine::
+    COMMITTEE_SEEDS=$(seeds 5 200) tests --lib voter::byzantine::
 }
 
 layers_trust() {

@@ -5,6 +5,6 @@ median of the ratios within rounds. Processor time is that of all server process
 driven over TCP through its usual Python library. Rows without another side are counts, and are measured once.
 
 Needs Linux, Python 3.11, the packages of requirements.txt, and etcd, nats-server, redis-server and strace in PATH.
-PYTHONPATH must name the folders benches, python/src and .ci, as it does in `.ci/full compare/servers`.
+PYTHONPATH must name the folders benches, python/src and system-tests, as it does in `.ci/full compare/servers`.
 The data folders are below TMPDIR, which must be on a disk.
 """

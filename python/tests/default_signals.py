@@ -1,4 +1,4 @@
-"""Gives the children of tests default signals, whoever starts the tests. `.ci/launcher.py` uses this file too.
+"""Gives the children of tests default signals, whoever starts the tests. `system-tests/launcher.py` uses this file too.
 
 A child inherits ignored and blocked signals. `nohup` ignores SIGHUP, and `&` in a script ignores SIGINT and SIGQUIT.
 """

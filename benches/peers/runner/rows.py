@@ -193,7 +193,7 @@ async def _false_verdicts(percent: int, cluster: Cluster) -> Figures:
     before = cluster.false_verdicts
     with cluster.network.losing(percent):
         await asyncio.sleep(_LOSS_SECONDS)
-    return {"false verdicts": cluster.false_verdicts - before}
+    return {"false positives": cluster.false_verdicts - before}
 
 
 @dataclass(frozen=True)
@@ -228,7 +228,7 @@ TRIALS = [
 # The figures that the README shows, in its order.
 README_LABELS = [
     "one crash: s until all know",
-    "20 % loss: false verdicts",
+    "20 % loss: false positives",
     "message: ms until all have it",
     "message: bytes per delivery",
     "message: CPU µs per delivery",

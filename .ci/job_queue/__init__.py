@@ -1,1 +1,0 @@
-"""Long checks of the Python job queue. `crowd` and `restarts` take the path of the binary."""
