@@ -108,7 +108,7 @@ impl Contacts {
         let address = match text.parse::<Multiaddr>() {
             Ok(address) => address,
             Err(error) => {
-                let reason = format!("it is no multiaddr such as /ip4/192.0.2.7/tcp/7946: {error}");
+                let reason = format!("it is not a valid multiaddr (such as /ip4/192.0.2.7/tcp/7946): {error}");
                 return self.handle.handle_resolved(&text, Err(reason));
             }
         };

@@ -11,7 +11,7 @@ pub(crate) struct BudgetExceeded;
 
 impl fmt::Display for BudgetExceeded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("all connections that gossip's max_connections allows are open")
+        f.write_str("gossip's max_connections limit has been reached")
     }
 }
 

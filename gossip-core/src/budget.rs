@@ -160,7 +160,7 @@ fn unit(memory: usize, config: &Config) -> Result<usize, ConfigError> {
     let unit = memory.saturating_sub(fixed) / weights;
     // A relay queue gets only `2 * unit` bytes, and must be able to hold one datagram.
     if unit < MIN_UNIT.max(config.transport.datagram_mtu / 2) {
-        let must = "be larger: 128000 bytes are enough, or 100 times transport.datagram_mtu if that is more";
+        let must = "be larger: use 128000 bytes or 100 times transport.datagram_mtu, whichever is greater";
         return Err(ConfigError { field: "extra.memory", must });
     }
     Ok(unit)

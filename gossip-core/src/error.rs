@@ -39,15 +39,15 @@ impl fmt::Display for PacketError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Checksum => f.write_str("damaged packet, or one of another cluster"),
-            Self::Version(version) => write!(f, "wire format version {version} is not spoken here"),
-            Self::Sealed => f.write_str("sealed packet without a key to open it"),
-            Self::Unopened => f.write_str("sealed packet that no key of this node opens"),
-            Self::Unsealed => f.write_str("packet that is not sealed"),
-            Self::Replayed => f.write_str("sealed packet that came before, or too late"),
+            Self::Version(version) => write!(f, "unsupported wire format version {version}"),
+            Self::Sealed => f.write_str("packet is encrypted, but this node has no keyring"),
+            Self::Unopened => f.write_str("no key in this node's keyring can decrypt the packet"),
+            Self::Unsealed => f.write_str("packet is not sealed, but this node requires encryption"),
+            Self::Replayed => f.write_str("encrypted packet is a replay or arrived too late"),
             Self::Malformed(error) => write!(f, "malformed packet: {error}"),
-            Self::UnknownSender => f.write_str("short name of an unknown sender"),
-            Self::Denied => f.write_str("packet of a member that the roster does not accept"),
-            Self::OwnPacket => f.write_str("this node's own packet"),
+            Self::UnknownSender => f.write_str("packet has an unknown short sender id"),
+            Self::Denied => f.write_str("packet is from a member that the roster does not accept"),
+            Self::OwnPacket => f.write_str("packet was sent by this node itself"),
             Self::NotRunning => f.write_str("this node has left the cluster"),
         }
     }
@@ -100,16 +100,16 @@ impl fmt::Display for CommandError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Leaving => f.write_str("this node is leaving the cluster, or has stopped"),
-            Self::TooLarge { max } => write!(f, "too large: at most {max} bytes"),
-            Self::Disabled => f.write_str("it is turned off"),
+            Self::TooLarge { max } => write!(f, "too large: at most {max} bytes are allowed"),
+            Self::Disabled => f.write_str("this feature is disabled"),
             Self::UnknownMember => f.write_str("no such member is known"),
             Self::NotLive => f.write_str("the member is down or has left"),
             Self::NotDown => f.write_str("the member is not down"),
-            Self::UnknownPort { ports } => write!(f, "no such port: they are numbered from 0 to {}", ports - 1),
-            Self::TooManyPending { max } => write!(f, "too many messages are in flight: at most {max}"),
-            Self::TooManyContacts { max } => write!(f, "too many contacts: at most {max}"),
-            Self::InvalidName => f.write_str("a name has 1 to 64 bytes of letters, digits, `.`, `_` and `-`"),
-            Self::OtherId => f.write_str("this node's id does not follow from the key pair"),
+            Self::UnknownPort { ports } => write!(f, "no such port: valid ports are 0 to {}", ports - 1),
+            Self::TooManyPending { max } => write!(f, "too many messages are in flight: at most {max} are allowed"),
+            Self::TooManyContacts { max } => write!(f, "too many contacts: at most {max} are allowed"),
+            Self::InvalidName => f.write_str("a name must be 1 to 64 bytes of letters, digits, `.`, `_` and `-`"),
+            Self::OtherId => f.write_str("this node's id is not derived from the key pair"),
         }
     }
 }

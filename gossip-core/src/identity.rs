@@ -54,7 +54,7 @@ pub struct InvalidNodeId;
 
 impl fmt::Display for InvalidNodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a node id is 32 hexadecimal digits")
+        f.write_str("a node id must be 32 hexadecimal digits")
     }
 }
 

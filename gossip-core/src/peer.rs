@@ -26,7 +26,7 @@ pub struct InvalidPeer;
 
 impl fmt::Display for InvalidPeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("not an address of this transport")
+        f.write_str("not a valid address for this transport")
     }
 }
 

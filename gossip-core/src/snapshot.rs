@@ -238,8 +238,8 @@ pub enum SnapshotError {
 impl fmt::Display for SnapshotError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Format => "not a snapshot of this version",
-            Self::Damaged => "wrong checksum, or truncated",
+            Self::Format => "not a snapshot, or its format version is unsupported",
+            Self::Damaged => "checksum mismatch or truncated data",
         })
     }
 }

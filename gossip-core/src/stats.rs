@@ -179,7 +179,7 @@ counters! {
         /// Packets dropped because this node had sent them itself, or because it had left the cluster.
         dropped_not_for_us: "not_for_us",
     }
-    "relay_dropped_total", "Packets for or from a relay that were dropped, by reason." {
+    "relay_dropped_total", "Packets to or from a relay that were dropped, by reason." {
         /// Relay packets rejected because relaying is disabled, an endpoint is not a live member, or the packet was
         /// malformed or had already been relayed.
         relay_refused: "refused",
@@ -188,7 +188,7 @@ counters! {
         /// Packets dropped because a relay queue was full, whether this node was the sender or the relay.
         relay_queue_full: "queue_full",
     }
-    "seals_refused_total", "Packets dropped because of their seal, by reason." {
+    "seals_refused_total", "Packets dropped by the encryption layer, by reason." {
         /// Packets dropped because no key in the keyring decrypts them. They were corrupt, used another key, or were
         /// meant for another node or an earlier generation of this one.
         dropped_unopened: "unopened",
@@ -255,13 +255,13 @@ counters! {
         /// unknown member.
         direct_ignored: "direct_not_for_us",
     }
-    "broadcast_ended_total", "Kept broadcast messages that are no longer passed on, by reason." {
+    "broadcast_ended_total", "Cached broadcast messages that are no longer forwarded, by reason." {
         /// Cached broadcast messages that were cancelled, or replaced by a newer one with the same key.
         broadcast_displaced: "replaced",
         /// Cached broadcast messages that expired.
         broadcast_expired: "expired",
     }
-    "kv_left_to_anti_entropy_total", "Keys left to anti-entropy, by reason." {
+    "kv_left_to_anti_entropy_total", "Key-value entries deferred to anti-entropy, by reason." {
         /// Key-value entries and deltas deferred because too many earlier writes are missing, or because they may have
         /// expired while this node was paused. Anti-entropy resends them.
         kv_postponed: "gaps_before",

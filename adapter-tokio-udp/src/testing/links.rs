@@ -68,7 +68,7 @@ impl Links {
     }
 
     pub(super) fn index(&self, name: &str) -> usize {
-        self.find(name).unwrap_or_else(|| panic!("no member has the name {name}"))
+        self.find(name).unwrap_or_else(|| panic!("no member is named {name}"))
     }
 
     pub(super) fn host(&self, name: &str) -> &Host {

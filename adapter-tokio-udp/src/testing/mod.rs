@@ -164,7 +164,7 @@ impl Network {
     pub fn resolve(&self, contact: &str) -> Result<SocketAddr, String> {
         let name = contact.split_once(':').map_or(contact, |(name, _)| name);
         let found = lock(&self.links).find(name).map(address).or_else(|| contact.parse().ok());
-        found.ok_or_else(|| format!("no member has the name {contact}"))
+        found.ok_or_else(|| format!("no member is named {contact}"))
     }
 
     pub fn names(&self) -> Vec<String> {

@@ -36,14 +36,14 @@ impl fmt::Display for Error {
             Self::Refused(refused) => return refused.fmt(f),
             Self::Denied(Reply::Conflict(0)) => "the key does not exist",
             Self::Denied(Reply::Conflict(version)) => return write!(f, "the key has version {version}"),
-            Self::Denied(Reply::Unknown) => "the committee knows nothing of this name or number",
-            Self::Denied(Reply::Closed) => "the proposal is decided, or this member may not vote about it",
-            Self::Denied(Reply::Full) => "the committee has too many of them",
-            Self::Denied(_) => "the committee finds the command invalid",
-            Self::Lost => "the answer is lost: this member was out of touch, or a restore replaced the committee",
-            Self::Version => "members of the committee have different versions",
-            Self::InUse => "another protocol uses the committee's port",
-            Self::Stopped => "this member takes no part in the committee any more",
+            Self::Denied(Reply::Unknown) => "this name or number is unknown to the committee",
+            Self::Denied(Reply::Closed) => "the proposal is decided, or this member may not vote on it",
+            Self::Denied(Reply::Full) => "the committee has reached its limit for this kind of entry",
+            Self::Denied(_) => "the committee rejected the command as invalid",
+            Self::Lost => "the response was lost: this member was disconnected, or a restore replaced the committee",
+            Self::Version => "committee members are running different versions",
+            Self::InUse => "another protocol is using the committee's port",
+            Self::Stopped => "this member no longer participates in the committee",
         })
     }
 }

@@ -30,7 +30,9 @@ pub(crate) fn run<P: Peer>(committee: &CommitteeHandle<P>, client: &Attached<P, 
             if let Err(error) = &written
                 && !logged.iter().any(|trouble| matches!(trouble, Trouble::LogRefused { .. }))
             {
-                tracing::error!("this member takes no part in the committee until its log can be written: {error}");
+                tracing::error!(
+                    "this member cannot participate in the committee until its log can be written: {error}"
+                );
             }
             committee.with_client(|client, node, now| match written {
                 Ok(()) => client.written(node, now, write.number),

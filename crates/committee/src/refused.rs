@@ -32,12 +32,12 @@ impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoCommittee => f.write_str("the cluster has no committee"),
-            Self::Exists => f.write_str("the cluster has a committee already"),
-            Self::Members => write!(f, "a committee has 1 to {MAX_SEATS} different members"),
+            Self::Exists => f.write_str("the cluster already has a committee"),
+            Self::Members => write!(f, "a committee must have 1 to {MAX_SEATS} different members"),
             Self::TooLong => write!(f, "the command is longer than {MAX_COMMAND} bytes"),
-            Self::Busy => f.write_str("too many commands are under way"),
-            Self::BadLog => f.write_str("the log of the committee is damaged"),
-            Self::NoKey => f.write_str("the committee accepts only members with a key pair"),
+            Self::Busy => f.write_str("too many commands are in progress"),
+            Self::BadLog => f.write_str("the committee's log is damaged"),
+            Self::NoKey => f.write_str("the committee only accepts members that have a key pair"),
             Self::PartialView => {
                 f.write_str("this member has refused keys, so it cannot tell whether a committee exists")
             }

@@ -40,8 +40,8 @@ const MAX_NUMBER_LEN: usize = 10;
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Truncated => "the value ends inside a field",
-            Self::TrailingBytes => "the value has extra bytes at its end",
+            Self::Truncated => "the value ends in the middle of a field",
+            Self::TrailingBytes => "the value has trailing bytes",
             Self::NonCanonical => "a field is not in its canonical form",
             Self::OutOfRange => "a number is out of range",
             Self::TooDeep => "maps are nested too deeply",

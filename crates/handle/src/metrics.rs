@@ -39,27 +39,36 @@ impl Metrics {
             self.sample("members", &[("status", name)], count);
         }
         self.gauge("kv_entries", "Keys in the key-value store.", kv.len());
-        self.gauge("kv_tombstones", "Deleted keys that are still remembered.", kv.tombstones());
-        self.gauge("kv_deleted_counters", "Deleted counters and sketches that keep their room.", kv.deleted_counters());
-        let help = "Memory of expired keys that are retained for absent members.";
+        self.gauge("kv_tombstones", "Tombstones: deleted keys that are still tracked.", kv.tombstones());
+        self.gauge(
+            "kv_deleted_counters",
+            "Deleted counters and sketches that still occupy space.",
+            kv.deleted_counters(),
+        );
+        let help = "Memory used by expired keys that are retained for absent members.";
         self.gauge("kv_expired_bytes", help, kv.expired_bytes());
-        let help = "Memory of expired keys above which the oldest are evicted.";
+        let help = "Memory limit for expired keys, above which the oldest are evicted.";
         self.gauge("kv_expired_max_bytes", help, kv.max_expired_bytes());
         let (holding, known) = monitor.holding();
-        self.gauge("convergence_members", "Members that can hold the keys: all but those that left.", known);
-        self.gauge("convergence_holding", "Members that have all writes, as far as this one knows.", holding);
+        self.gauge(
+            "convergence_members",
+            "Members expected to replicate the keys: all except those that have left.",
+            known,
+        );
+        self.gauge("convergence_holding", "Members that this member knows to have all writes.", holding);
         let help = "How long the oldest write has been missing on a member; 0 if none is missing.";
         self.gauge("convergence_oldest_seconds", help, monitor.oldest().unwrap_or_default().as_secs_f64());
-        let help = "Maximum age of the state that this member reads.";
+        let help = "Maximum staleness of this member's local data.";
         self.gauge("staleness_seconds", help, monitor.staleness().as_secs_f64());
         if let Some(coverage) = broadcasts.coverage() {
-            let help = "Share of the other members that have the messages of the last minutes, from a sample.";
+            let help =
+                "Estimated fraction of the other members that have received the messages of the last few minutes.";
             self.gauge("broadcast_coverage", help, coverage.estimate());
         }
-        self.gauge("direct_pending", "Direct messages that wait for an acknowledgement.", node.directs().pending());
-        let help = "Broadcast messages kept for members that missed them.";
+        self.gauge("direct_pending", "Direct messages waiting for an acknowledgement.", node.directs().pending());
+        let help = "Broadcast messages retained for members that missed them.";
         self.gauge("broadcast_history_messages", help, broadcasts.history_len());
-        let help = "Size of the kept broadcast messages in bytes.";
+        let help = "Size of the retained broadcast messages in bytes.";
         self.gauge("broadcast_history_bytes", help, broadcasts.history_bytes());
         let aggregates = node.aggregates();
         let named = |name: String| Some((aggregates.get(&name).ok()?, name));
@@ -69,7 +78,7 @@ impl Metrics {
 
     /// Adds the counters of an adapter.
     pub fn transport(&mut self, stats: &TransportStats) {
-        self.gauge("connections", "Open connections of the stream lane.", stats.connections);
+        self.gauge("connections", "Open connections on the stream lane.", stats.connections);
         self.counters(TransportStats::COUNTERS, stats);
     }
 
@@ -110,7 +119,11 @@ impl Metrics {
 
     /// Adds aggregates, each with its quality: numbers as a summary, and the most frequent texts.
     fn aggregates(&mut self, all: &[(Aggregate, String)]) {
-        self.family("aggregate", "summary", "Numbers that the live members contribute. Sum and count may fall.");
+        self.family(
+            "aggregate",
+            "summary",
+            "Numeric values contributed by live members. The sum and count may decrease.",
+        );
         let numbers = || all.iter().filter_map(|(it, name)| Some((it.values.numbers()?, name.as_str())));
         for (numbers, name) in numbers() {
             for (share, label) in QUANTILES {
@@ -121,9 +134,9 @@ impl Metrics {
             self.sample("aggregate_count", &[("name", name)], numbers.count());
         }
         // Prometheus treats a summary's sum and count as counters, so both are also exported as gauges.
-        self.family("aggregate_summed", "gauge", "Sum of the numbers that the live members contribute now.");
+        self.family("aggregate_summed", "gauge", "Sum of the values currently contributed by live members.");
         numbers().for_each(|(numbers, name)| self.sample("aggregate_summed", &[("name", name)], numbers.sum()));
-        self.family("aggregate_counted", "gauge", "Count of the numbers that the live members contribute now.");
+        self.family("aggregate_counted", "gauge", "Number of values currently contributed by live members.");
         numbers().for_each(|(numbers, name)| self.sample("aggregate_counted", &[("name", name)], numbers.count()));
         let mut gauge = |metric: &str, help: &str, value: fn(&Quality) -> f64| {
             self.family(metric, "gauge", help);
@@ -131,9 +144,11 @@ impl Metrics {
         };
         gauge("aggregate_error", "Expected relative error of sum and count; 0 if they are exact.", |it| it.error);
         gauge("aggregate_covered", "Live members whose value is in the aggregate.", |it| it.covered as f64);
-        gauge("aggregate_refused", "Live members whose value is of another type or not valid.", |it| it.refused as f64);
+        gauge("aggregate_refused", "Live members whose value is invalid or of a different type.", |it| {
+            it.refused as f64
+        });
         gauge("aggregate_age_seconds", "Age of the oldest value in the aggregate.", |it| it.oldest.as_secs_f64());
-        self.family("aggregate_texts", "gauge", "Live members that contribute a text, for the most frequent texts.");
+        self.family("aggregate_texts", "gauge", "Live members that contribute each of the most frequent text values.");
         for (aggregate, name) in all {
             let Values::Texts(texts) = &aggregate.values else { continue };
             for (text, count) in texts.top(MAX_TEXTS) {

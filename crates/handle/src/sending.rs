@@ -14,7 +14,7 @@ type Outcome = Result<(), SendFailure>;
 /// A direct message in transit, returned by [`crate::Handle::send_to`]. This future completes when the message was
 /// delivered, or with the reason why it was not. Dropping it does not cancel the message.
 #[derive(Debug)]
-#[must_use = "whether it was delivered is known only in the end"]
+#[must_use = "await this future to find out whether the message was delivered"]
 pub struct Sending {
     pending: Arc<Pending>,
 }

@@ -75,7 +75,7 @@ counters! {
     /// Number of times that reading paused because one peer, or all together, exceeded the permitted rate.
     throttled: "connections_throttled_total",
 
-    "connections_failed_total", "Connections of the stream lane that could not be set up, by reason." {
+    "connections_failed_total", "Stream lane connections that could not be established, by reason." {
         /// Connections that this node could not open, or not in time.
         dial_failed: "dial",
         /// Connections closed because the other end sent no valid preamble in time.
@@ -83,7 +83,7 @@ counters! {
         /// Connections that the system could not accept, usually because of too many open files.
         accept_errors: "accept",
     }
-    "connections_refused_total", "Connections of the stream lane that were refused, by reason." {
+    "connections_refused_total", "Stream lane connections that were refused, by reason." {
         /// Connections refused because the maximum number was open.
         refused_full: "too_many",
         /// Connections refused because the maximum number was open to the same IP address.
@@ -92,7 +92,7 @@ counters! {
         /// refused because their peer is not admitted.
         refused_stranger: "no_member",
     }
-    "connections_closed_total", "Connections of the stream lane that this member closed, by reason." {
+    "connections_closed_total", "Stream lane connections closed by this member, by reason." {
         /// Connections closed while waiting for the preamble, because too many newer ones were waiting, too.
         closed_pending: "too_many_silent",
         /// Connections closed because the length of a frame was outside the allowed range.

@@ -27,8 +27,8 @@ pub enum DecodeError {
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Truncated => "the message ends inside a field",
-            Self::TrailingBytes => "the message has extra bytes at its end",
+            Self::Truncated => "the message ends in the middle of a field",
+            Self::TrailingBytes => "the message has trailing bytes",
             Self::NonCanonical => "a field is not in its canonical form",
             Self::OutOfRange => "a field is out of range",
             Self::UnknownKind => "the message is of an unknown or unexpected kind",

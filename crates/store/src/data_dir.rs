@@ -182,8 +182,10 @@ impl DataDir {
         // If the file system does not report its size, a full disk is only detected when a write fails.
         let Some(free) = self.free_bytes().filter(|free| *free < RESERVE) else { return Ok(()) };
         let (folder, free) = (self.folder.display(), free / 1024);
-        let message =
-            format!("the disk of {folder} is full: {free} KiB are free, but {} must stay free", RESERVE / 1024);
+        let message = format!(
+            "the disk that holds {folder} is full: {free} KiB are free, but {} KiB must stay free",
+            RESERVE / 1024
+        );
         Err(Error::new(ErrorKind::Full, &self.folder, message))
     }
 
@@ -208,7 +210,7 @@ impl DataDir {
     pub fn damaged_state(&self, reason: impl std::fmt::Display) -> Error {
         let file = self.folder.join(STATE);
         Error::damaged(&file, reason).hint(
-            "restore it from a backup, or move it away: the agent then starts without its older keys and gets \
+            "restore it from a backup, or move it away: the agent then starts without its older keys and fetches \
              them from the members that it joins",
         )
     }
@@ -217,8 +219,8 @@ impl DataDir {
         let file = self.folder.join(IDENTITY);
         let last = Record::decode(bytes).map_err(|reason| {
             Error::damaged(&file, reason).hint(
-                "restore it from a backup, or move the whole folder away: the agent then starts as a new member, \
-                 without its former own keys",
+                "restore it from a backup, or move the whole directory away: the agent then starts as a new member, \
+                 without the own keys that it wrote before",
             )
         })?;
         if let Some(name) = name.filter(|name| *name != last.name) {
@@ -236,24 +238,24 @@ impl DataDir {
         // Use at least the wall-clock time, because a run without this directory derives its generation from it.
         let generation = newest.checked_add(1).map(|next| next.max(now_ms)).ok_or_else(|| {
             let file = self.folder.join(IDENTITY);
-            Error::damaged(&file, "its generation is the highest possible one")
-                .hint("move the whole folder away: the agent then starts as a new member")
+            Error::damaged(&file, "its generation number has reached the maximum")
+                .hint("move the whole directory away: the agent then starts as a new member")
         })?;
         Ok(Record { generation, ..last })
     }
 
     fn identity_missing(&self) -> Error {
         let identity = self.folder.join(IDENTITY);
-        let message = format!("{} is missing, but other files of the member exist", identity.display());
+        let message = format!("{} is missing, but the member's other files exist", identity.display());
         Error::new(ErrorKind::Damaged, &identity, message)
-            .hint("restore it from a backup, or move the whole folder away: the agent then starts as a new member")
+            .hint("restore it from a backup, or move the whole directory away: the agent then starts as a new member")
     }
 
     fn cluster(&self) -> Result<Option<u64>, Error> {
         let Some(bytes) = self.read(CLUSTER)? else { return Ok(None) };
         let text = std::str::from_utf8(&bytes).unwrap_or_default().trim();
         let id = u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16);
-        let hint = "remove it: the agent gets the identity of its cluster again when it joins";
+        let hint = "remove it: the agent fetches the cluster's identity again when it joins";
         let damaged = |reason| Error::damaged(&self.folder.join(CLUSTER), reason).hint(hint);
         let id = id.ok_or_else(|| damaged("it does not have 16 hexadecimal digits"))?;
         match mark::read(&self.folder.join(CLUSTER_MARK))

@@ -59,17 +59,15 @@ impl Error {
         let message = format!("cannot {what} {}: {error}", path.display());
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge => {
-                Self::new(ErrorKind::Full, path, message).hint("make room on the disk of the data directory")
+                Self::new(ErrorKind::Full, path, message).hint("make room on the disk that holds the data directory")
             }
             io::ErrorKind::PermissionDenied => Self::new(ErrorKind::Io, path, message).hint(
-                "the data directory must be one that the agent may write to: check the owner and mode of the directory \
-                 and all its files, for example after a run or a copy as root",
+                "the data directory must be writable by the agent: check the owner and mode of the directory and all \
+                 its files, especially if the agent was run or the files were copied as root",
             ),
-            _ if cfg!(unix) && error.raw_os_error() == Some(EMFILE) => {
-                Self::new(ErrorKind::Io, path, message).hint("raise the limit of open files, as by `ulimit -n 8192`")
-            }
-            _ => Self::new(ErrorKind::Io, path, message)
-                .hint("the data directory must be one that the agent may write to"),
+            _ if cfg!(unix) && error.raw_os_error() == Some(EMFILE) => Self::new(ErrorKind::Io, path, message)
+                .hint("raise the limit on open files, for example with `ulimit -n 8192`"),
+            _ => Self::new(ErrorKind::Io, path, message).hint("the data directory must be writable by the agent"),
         }
     }
 }

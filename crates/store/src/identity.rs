@@ -43,7 +43,7 @@ impl Record {
         }
         let id = NodeId::from_name(&encoded.name).to_string();
         if encoded.id != id || encoded.check != check(encoded.format, &encoded.name, encoded.generation) {
-            return Err("name, id, generation and check do not match".into());
+            return Err("its name, id, generation and checksum do not match".into());
         }
         Ok(Self { name: encoded.name, generation: encoded.generation })
     }

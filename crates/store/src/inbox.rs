@@ -16,8 +16,8 @@ use crate::{atomic, checksum};
 
 const FILE: &str = "inbox";
 const MARK: &str = "inbox.mark";
-const HINT: &str = "restore it from a backup, or move it away to start without the unread messages; if version 0.1.2 \
-                    has written it last, remove inbox.mark instead";
+const HINT: &str = "restore it from a backup, or move it away to start without the unread messages; if it was last \
+                    written by version 0.1.2, remove inbox.mark instead";
 
 /// Reads the sender and payload of each message, oldest first. Returns an empty list if the file does not exist.
 ///
@@ -34,7 +34,7 @@ pub fn read(folder: &Path) -> Result<Vec<(NodeId, Vec<u8>)>, Error> {
         return Ok(Vec::new());
     }
     let sums = mark::read::<16>(&folder.join(MARK))
-        .map_err(|error| error.hint_if_damaged("remove it: it only has checksums"))?;
+        .map_err(|error| error.hint_if_damaged("remove it: it only contains checksums"))?;
     let sum = checksum(&[&bytes]);
     if sums.is_some_and(|sums| !sums.starts_with(&sum) && !sums.ends_with(&sum)) {
         return Err(Error::damaged(&path, "its checksum does not match").hint(HINT));
@@ -43,7 +43,7 @@ pub fn read(folder: &Path) -> Result<Vec<(NodeId, Vec<u8>)>, Error> {
     let messages: Vec<_> = text.lines().filter_map(decode).collect();
     // Only files written by 0.1.2 can contain malformed lines, and that version skips them too.
     if let damaged @ 1.. = text.lines().count() - messages.len() {
-        tracing::error!("{damaged} lines of {} are damaged, and left out", path.display());
+        tracing::error!("{damaged} lines of {} are damaged and were skipped", path.display());
     }
     Ok(messages)
 }

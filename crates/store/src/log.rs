@@ -50,13 +50,16 @@ impl Log {
         let mut log = Self { folder: folder.to_path_buf(), len: Some(0), head: Head::default(), open: None };
         let Some(bytes) = atomic::read(&file)? else {
             if mark_file.exists() {
-                tracing::warn!("{} is missing, so this member has forgotten its committee", file.display());
+                tracing::warn!(
+                    "{} is missing, so this member has forgotten its committee; if too many other seats have also \
+                     lost their logs, the committee cannot recover by itself, and `gossip status` shows what to do",
+                    file.display()
+                );
             }
             return Ok((log, None));
         };
-        let marked = mark::read::<24>(&mark_file).map_err(|error| {
-            error.hint_if_damaged("remove it: the log is then read without knowing how long it was")
-        })?;
+        let marked = mark::read::<24>(&mark_file)
+            .map_err(|error| error.hint_if_damaged("remove it: the log is then read without checking its length"))?;
         let synced = marked.and_then(|marked| {
             let (len, head) = marked.split_first_chunk()?;
             let len = usize::try_from(u64::from_be_bytes(*len)).unwrap_or(usize::MAX);
@@ -113,7 +116,7 @@ impl Log {
     fn open_at(&self, len: u64) -> io::Result<File> {
         let mut file = OpenOptions::new().write(true).open(self.folder.join(FILE))?;
         if file.metadata()?.len() < len {
-            return Err(io::Error::other("another program has cut it short"));
+            return Err(io::Error::other("another program has truncated it"));
         }
         file.set_len(len)?;
         file.seek(SeekFrom::Start(len))?;

@@ -103,7 +103,7 @@ fn hint(folder: &Path) -> String {
 
 /// Splits a snapshot into the number of its last batch and its state.
 fn decode(bytes: &[u8]) -> Result<(u64, &[u8]), &'static str> {
-    let short = "it is cut short";
+    let short = "it is truncated";
     let content = if bytes.first() == Some(&0) {
         bytes
     } else {

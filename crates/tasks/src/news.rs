@@ -85,11 +85,16 @@ impl fmt::Display for SubmitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooLarge { max } => write!(f, "the task's input is longer than {max} bytes"),
-            Self::TooMany { max } => write!(f, "{max} tasks from this member have not ended yet"),
-            Self::TooManyDelayed { max } => write!(f, "{max} tasks from this member wait for their delay"),
-            Self::KeyInUse { by } => write!(f, "the idempotency key belongs to the task {by}, which has another skill"),
+            Self::TooMany { max } => write!(f, "{max} tasks from this member are unfinished, which is the limit"),
+            Self::TooManyDelayed { max } => write!(f, "this member has reached its limit of {max} delayed tasks"),
+            Self::KeyInUse { by } => {
+                write!(f, "the idempotency key belongs to the task {by}, which has a different skill")
+            }
             Self::Full { max } => {
-                write!(f, "unfinished tasks and copies for other members take their share of {max} bytes of memory")
+                write!(
+                    f,
+                    "unfinished tasks and copies for other members have used up their share of {max} bytes of memory"
+                )
             }
         }
     }

@@ -101,7 +101,7 @@ pub struct InvalidSkill;
 
 impl fmt::Display for InvalidSkill {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a skill is a word of up to 255 letters, digits, dots, hyphens and underscores")
+        f.write_str("a skill must be a name of up to 255 letters, digits, dots, hyphens and underscores")
     }
 }
 

@@ -35,7 +35,7 @@ impl Contact {
     pub fn parse(text: &str) -> Result<Self, ContactError> {
         let wrong = |problem: &str, right: &str| ContactError {
             message: format!("{text}: {problem}"),
-            hint: format!("write HOST or HOST:PORT, such as {right}"),
+            hint: format!("use HOST or HOST:PORT, such as {right}"),
         };
         if let Some(right) = without_brackets(text) {
             return Err(wrong("an IPv6 address with a port needs brackets", &right));
@@ -68,7 +68,7 @@ impl Contact {
             Host::Address(ip) => vec![canonical(SocketAddr::new(*ip, self.port))],
             Host::Name(name) => look_up(name, self.port).map_err(|reason| ContactError {
                 message: format!("the name {name} cannot be resolved: {reason}"),
-                hint: "check the spelling and the name server, or write its address as IP:PORT".into(),
+                hint: "check the spelling and the DNS server, or specify the address as IP:PORT".into(),
             })?,
         };
         found.retain(|addr| bind.is_ipv6() || addr.is_ipv4());

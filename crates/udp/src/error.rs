@@ -72,17 +72,18 @@ impl fmt::Display for BindError {
             Self::KeyPair => f.write_str("the key pair or its certificate is for another member or cluster"),
             Self::Name { name } => write!(
                 f,
-                "cannot use the name {name:?}: a name has 1 to 64 bytes of letters, digits, `.`, `_` and `-`, and must \
-                 fit into `membership.max_metadata`"
+                "cannot use the name {name:?}: a name must be 1 to 64 bytes of letters, digits, `.`, `_` and `-`, and \
+                 must fit within `membership.max_metadata`"
             ),
             Self::AdvertiseNeeded { bind } => {
                 write!(
                     f,
-                    "{bind} binds all addresses: set `advertise` to the one at which others reach this node, or call `follow_route`"
+                    "{bind} is a wildcard address: set `advertise` to the address at which other members can reach \
+                     this node, or call `follow_route`"
                 )
             }
             Self::AdvertiseInvalid { advertise } => {
-                write!(f, "cannot advertise {advertise}: nothing can be sent there; use an address of this machine")
+                write!(f, "cannot advertise {advertise}: it is not a valid destination; use an address of this machine")
             }
             Self::Socket { bind, source } => {
                 write!(f, "cannot bind {bind}: {source}{}", hint(source))
@@ -102,12 +103,14 @@ impl fmt::Display for BindError {
 
 fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
-        io::ErrorKind::AddrInUse => "; another process uses this port: choose another one, or 0 for any free port",
-        io::ErrorKind::AddrNotAvailable => "; the address is not one of this machine",
+        io::ErrorKind::AddrInUse => {
+            "; the port is in use by another process: choose a different one, or 0 for any free port"
+        }
+        io::ErrorKind::AddrNotAvailable => "; the address is not one of this machine's addresses",
         io::ErrorKind::PermissionDenied if cfg!(windows) => {
             "; Windows may have reserved this port: choose another one, or 0 for any free port"
         }
-        io::ErrorKind::PermissionDenied => "; ports below 1024 need privileges",
+        io::ErrorKind::PermissionDenied => "; ports below 1024 require elevated privileges",
         _ => "",
     }
 }

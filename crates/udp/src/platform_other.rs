@@ -54,7 +54,7 @@ impl State {
 /// Sets the options of a new socket. Falls back to plain calls if an option is unsupported, as under Wine.
 pub(crate) fn prepare(socket: &Socket) -> io::Result<State> {
     UdpSocketState::new(socket.into()).map(State::Quinn).or_else(|error| {
-        tracing::info!("cannot set the options of the UDP socket, which works without them: {error}");
+        tracing::info!("cannot set the UDP socket options; continuing without them: {error}");
         State::plain(socket)
     })
 }
@@ -111,7 +111,10 @@ pub(crate) fn with_fragments(_: &Socket, _: bool, _: impl FnOnce() -> io::Result
 
 /// Unsupported: on other systems, either the last socket receives all datagrams or the option does not exist.
 pub(crate) fn share_port(_: &Socket) -> io::Result<()> {
-    Err(io::Error::new(io::ErrorKind::Unsupported, "only Linux lets several sockets share a port: set `shards` to 1"))
+    Err(io::Error::new(
+        io::ErrorKind::Unsupported,
+        "sharing a port between sockets is only supported on Linux: set `shards` to 1",
+    ))
 }
 
 /// Unsupported: connections retransmit for as long as the system chooses.

@@ -28,7 +28,8 @@ impl Resolver {
                 let resolver = self.clone();
                 let thread = thread::Builder::new().name("gossip-lookup".into());
                 if let Err(error) = thread.spawn(move || resolver.resolve(&contact)) {
-                    self.handle.handle_resolved(text, Err(format!("cannot start a thread for the look-up: {error}")));
+                    self.handle
+                        .handle_resolved(text, Err(format!("cannot start a thread for DNS resolution: {error}")));
                 }
             }
         }

@@ -157,7 +157,7 @@ impl<D: Datagrams> Socket<D> {
 pub(crate) fn limit_retransmission(socket: &socket2::Socket) {
     const MAX_UNACKNOWLEDGED_MS: u32 = 5000;
     if let Err(error) = platform::limit_retransmission(socket, MAX_UNACKNOWLEDGED_MS) {
-        tracing::debug!("cannot limit the retransmissions of connections: {error}");
+        tracing::debug!("cannot limit TCP retransmissions: {error}");
     }
 }
 
@@ -181,7 +181,7 @@ pub(crate) fn listen(addr: SocketAddr, scope: Scope) -> io::Result<TcpListener> 
 pub(crate) fn adopt_listener(listener: TcpListener, port: u16) -> io::Result<TcpListener> {
     let addr = listener.local_addr()?;
     if addr.port() != port {
-        let problem = format!("the listener is bound to {addr}, but needs the port of the UDP socket");
+        let problem = format!("the listener is bound to {addr}, but must use the same port as the UDP socket");
         return Err(io::Error::new(io::ErrorKind::InvalidInput, problem));
     }
     prepare_listener(&SockRef::from(&listener))?;
@@ -192,7 +192,7 @@ fn prepare_listener(socket: &socket2::Socket) -> io::Result<()> {
     // Connections inherit both limits.
     limit_retransmission(socket);
     if let Err(error) = socket.set_recv_buffer_size(RECEIVE_BUFFER) {
-        tracing::debug!("cannot set the buffer size of connections: {error}");
+        tracing::debug!("cannot set the TCP buffer size: {error}");
     }
     socket.set_nonblocking(true)
 }

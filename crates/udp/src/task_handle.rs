@@ -62,7 +62,7 @@ impl Drop for TaskHandle {
 impl Drop for Ended {
     fn drop(&mut self) {
         if thread::panicking() {
-            tracing::error!("a task of a node panicked");
+            tracing::error!("a node's background task panicked");
         }
         self.0.raise();
     }

@@ -17,9 +17,9 @@ pub enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Closed => "the invite is closed: it was revoked, or a member that came by it was expelled",
+            Self::Closed => "the invite is closed: it was revoked, or a member that joined with it was expelled",
             Self::Expired => "the invite has expired",
-            Self::NoDate => "the invite has a date, and the contact's clock is unset or behind",
+            Self::NoDate => "the invite has an expiry date, but the contact's clock is not set or is running behind",
         })
     }
 }
@@ -51,15 +51,15 @@ pub enum AccessError {
 impl fmt::Display for AccessError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NoInvite => "this is no invite: it does not begin with `gossip1:`",
+            Self::NoInvite => "no invite was recognised: an invite must begin with `gossip1:`",
             Self::DamagedInvite => "the invite is incomplete or changed",
             Self::TooLong => "a contact or label in an invite cannot be longer than 255 bytes",
-            Self::Damaged => "the access list is damaged",
-            Self::NoAdmin => "this member's invite has no admin",
+            Self::Damaged => "the access list is corrupt",
+            Self::NoAdmin => "this member's invite was not issued by an admin",
             Self::OtherAdmin => "this is not the admin of the cluster",
-            Self::NoKey => "this member has not been given the cluster's key yet",
-            Self::OwnMember => "the change would shut out the member that is to spread it",
-            Self::Outdated => "another change has come first",
+            Self::NoKey => "this member has not received the cluster key yet",
+            Self::OwnMember => "the change would expel the member that has to propagate it",
+            Self::Outdated => "the change conflicts with another change that was applied first",
         })
     }
 }

@@ -27,10 +27,15 @@ impl fmt::Display for AggregateError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::InvalidName => {
-                write!(f, "the name of an aggregate has 1 to {MAX_NAME} bytes and no control characters")
+                write!(
+                    f,
+                    "the name of an aggregate must be 1 to {MAX_NAME} bytes long and contain no control characters"
+                )
             }
             Self::InvalidNumber => write!(f, "the number must be between -{MAX_NUMBER:e} and {MAX_NUMBER:e}"),
-            Self::InvalidText => write!(f, "the text must have at most {MAX_TEXT} bytes and no control characters"),
+            Self::InvalidText => {
+                write!(f, "the text must be at most {MAX_TEXT} bytes long and contain no control characters")
+            }
             Self::OtherType => f.write_str("other members contribute values of another type under this name"),
             Self::Unknown => f.write_str("no live member contributes to this aggregate"),
             Self::Kv(error) => error.fmt(f),

@@ -48,26 +48,26 @@ pub enum BroadcastError {
 impl fmt::Display for BroadcastError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TopicLength => write!(f, "a topic has at most {MAX_TOPIC} bytes"),
+            Self::TopicLength => write!(f, "a topic must be at most {MAX_TOPIC} bytes long"),
             Self::ReservedTopic => f.write_str("a topic may not begin with a zero byte"),
-            Self::TooLarge { max } => write!(f, "message too large: a payload has at most {max} bytes"),
-            Self::KeyLength => write!(f, "a key has 1 to {MAX_MESSAGE_KEY} bytes"),
-            Self::TooManyBefore => write!(f, "a message comes after {MAX_AFTER} others at most"),
+            Self::TooLarge { max } => write!(f, "message too large: the payload must be at most {max} bytes"),
+            Self::KeyLength => write!(f, "a key must be 1 to {MAX_MESSAGE_KEY} bytes long"),
+            Self::TooManyBefore => write!(f, "a message can depend on at most {MAX_AFTER} other messages"),
             Self::NotOwn => f.write_str("the message is not one that this node sent in this generation"),
-            Self::Gone => {
-                f.write_str("the message has expired, was replaced or taken back before, or is not kept any more")
-            }
+            Self::Gone => f.write_str(
+                "the message has expired, was replaced or taken back before this call, or is no longer retained",
+            ),
             Self::TooManyTopics { max } => {
-                write!(f, "a node restricts itself to {max} topics at most; it may take all instead")
+                write!(f, "a node can subscribe to at most {max} individual topics; subscribe to all topics instead")
             }
             Self::Busy { retry_after } => {
                 write!(
                     f,
-                    "too much waits to be sent, or is held for others; try again in {} ms",
+                    "too many messages are queued or retained for other members; try again in {} ms",
                     retry_after.as_millis()
                 )
             }
-            Self::Disabled => f.write_str("broadcast is turned off"),
+            Self::Disabled => f.write_str("broadcast is disabled"),
             Self::Leaving => f.write_str("this node is leaving the cluster, or has stopped"),
         }
     }

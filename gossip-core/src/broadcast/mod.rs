@@ -37,6 +37,19 @@
 //! | `bulk` | transfers large payloads in parts, after a *manifest* that describes them |
 //! | `receipts` | measures which members have a message |
 //! | `modes` | implements the classic gossip algorithms |
+//!
+//! Each repair mechanism in `docs/design.md` has a test that requires it. A name that contains `/` is a simulator
+//! scenario.
+//!
+//! | Mechanism or case | Test |
+//! |---|---|
+//! | Retransmission | `cliffs/loss-jitter` |
+//! | Graft | `broadcast/loss-onset` |
+//! | Digest walk | `broadcast/partition` |
+//! | Send window | `floods::single_message_survives_a_flood_from_other_senders` |
+//! | Restarted sender | `restarted_sender::missed_messages_are_recovered_across_sender_restart` |
+//! | New subscriber | `topics::message_sent_right_after_subscribing_is_delivered` |
+//! | Burst without flow control | `bursts::gap_in_a_burst_without_flow_control_is_repaired` |
 
 mod accept;
 mod bulk;

@@ -182,7 +182,7 @@ impl BroadcastConfig {
         check((1..=60).contains(&self.max_topics), "broadcast.max_topics", "be between 1 and 60")?;
         check(self.topics.len() <= self.max_topics, "broadcast.topics", "be at most broadcast.max_topics")?;
         let short = self.topics.iter().all(|topic| topic.len() <= 255);
-        check(short, "broadcast.topics", "have at most 255 bytes each")?;
+        check(short, "broadcast.topics", "be at most 255 bytes each")?;
         let own = self.topics.iter().all(|topic| !topic.starts_with('\0'));
         check(own, "broadcast.topics", "not begin with a zero byte")
     }

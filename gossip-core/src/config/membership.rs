@@ -154,7 +154,7 @@ impl MembershipConfig {
         check(
             self.forget_after >= Duration::from_secs(60),
             "membership.forget_after",
-            "be at least 60s: stale news outlive a shorter memory",
+            "be at least 60s, so that members are remembered for longer than stale updates circulate",
         )?;
         let suspicion = &self.suspicion;
         check_interval(suspicion.patience, "membership.suspicion.patience")?;

@@ -22,8 +22,8 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     let text = String::deserialize(deserializer)?;
     parse_duration(&text).ok_or_else(|| {
         D::Error::custom(format!(
-            "`{text}` is no duration: write a whole number and us, ms, s, m or h, such as \"400ms\"; \
-             \"1h30m\" and \"7d\" work, too"
+            "no duration could be parsed from `{text}`: expected a whole number followed by us, ms, s, m or h, such as \
+             \"400ms\"; \"1h30m\" and \"7d\" are also accepted"
         ))
     })
 }

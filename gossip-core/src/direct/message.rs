@@ -63,7 +63,7 @@ impl fmt::Display for Undelivered {
             Self::Restarted => "the member restarted",
             Self::NoAnswer => "the member did not answer in time",
             Self::InboxFull => "the member's inbox is full",
-            Self::NotSaved => "the member could not save it to its disk in time",
+            Self::NotSaved => "the member could not write the message to disk in time",
         })
     }
 }

@@ -79,39 +79,41 @@ pub enum KvError {
 impl fmt::Display for KvError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TooLarge { max } => write!(f, "value too large: at most {max} bytes"),
-            Self::InvalidKey => write!(f, "a key has at most {MAX_KEY} bytes"),
+            Self::TooLarge { max } => write!(f, "value too large: at most {max} bytes are allowed"),
+            Self::InvalidKey => write!(f, "a key must be at most {MAX_KEY} bytes long"),
             Self::ReservedKey => f.write_str("a shared key may not start with `@`"),
             Self::NotOwner => f.write_str("only its owner may write that key"),
-            Self::NotOwnKey => f.write_str("only an own key can end with the run of its member"),
+            Self::NotOwnKey => f.write_str("only a member's own key can be ephemeral"),
             Self::NotFound => f.write_str("no such key"),
-            Self::Full { max } => write!(f, "the key-value store is full: at most {max} keys"),
+            Self::Full { max } => write!(f, "the key-value store is full: it can hold at most {max} keys"),
             Self::OverBudget { max } => {
-                write!(f, "the key-value store is full: the memory budget gives it {max} bytes")
+                write!(f, "the key-value store is full: its share of the memory budget is {max} bytes")
             }
             Self::TooManyWriters { max } => {
                 write!(
                     f,
-                    "the key-value store knows of {max} writers, the most there may be: raise kv.max_writers on every member"
+                    "the key-value store has reached its limit of {max} writers: raise kv.max_writers on every member"
                 )
             }
             Self::Exhausted => {
-                f.write_str("no version is left for this write: somebody claimed the last one there can be")
+                f.write_str("no version number is available for this write: the highest one has been used or claimed")
             }
             Self::Changed { found: Some(version) } => write!(f, "the key was changed: it is at version {version}"),
             Self::Changed { found: None } => f.write_str("the key is not there"),
-            Self::OnlyPlain => {
-                f.write_str("own keys are signed here, so they hold only values that are set as a whole")
-            }
-            Self::TooDeep => write!(f, "maps may stand in maps at most {} deep", gossip_crdt::MAX_DEPTH),
-            Self::NoSuchWrite => f.write_str("this node has seen no such write"),
+            Self::OnlyPlain => f.write_str("own keys are signed in this cluster, so they can only hold plain values"),
+            Self::TooDeep => write!(f, "maps can be nested at most {} deep", gossip_crdt::MAX_DEPTH),
+            Self::NoSuchWrite => f.write_str("this node has not seen that write"),
             Self::TooFewMembers { others } => {
                 write!(f, "only {others} other members are alive: too few to acknowledge the write")
             }
-            Self::TooManyAwaited { max } => write!(f, "{max} writes wait for acknowledgements, the most there may be"),
+            Self::TooManyAwaited { max } => {
+                write!(f, "the limit of {max} writes waiting for acknowledgements has been reached")
+            }
             Self::NoSuchMember => f.write_str("no other live member has this id"),
-            Self::Comparing => f.write_str("a comparison with a member is running, and there is one at a time"),
-            Self::Disabled => f.write_str("the key-value map is turned off"),
+            Self::Comparing => {
+                f.write_str("a comparison with a member is already in progress; only one can run at a time")
+            }
+            Self::Disabled => f.write_str("the key-value store is disabled"),
             Self::Leaving => f.write_str("this node is leaving the cluster, or has stopped"),
         }
     }

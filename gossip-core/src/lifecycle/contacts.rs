@@ -220,7 +220,7 @@ impl<P: Peer> Contacts<P> {
                 }
                 None if !is_overdue => return None,
                 None if contact.addresses.is_none() => {
-                    (contact.since, ContactFault::Unresolved("the look-up of its name has not ended".into()))
+                    (contact.since, ContactFault::Unresolved("DNS resolution of its name has not finished".into()))
                 }
                 None if contact.foreign_key => (contact.since, ContactFault::ForeignKey),
                 None if alone && unread != [0; 4] => (contact.since, ContactFault::Unreadable),

@@ -61,18 +61,19 @@ impl ContactFault {
     /// Returns a suggestion for fixing the problem.
     pub fn hint(&self) -> &'static str {
         match self {
-            Self::Unresolved(_) => "check the spelling and the name server, or use its IP address",
+            Self::Unresolved(_) => "check the spelling and the DNS server, or use the contact's IP address",
             Self::Silent => {
-                "check that a member with the same cluster label runs there, and that no firewall blocks UDP (or the transport of libp2p)"
+                "check that a member with the same cluster label is running at that address, and that no firewall \
+                 blocks UDP (or the libp2p transport)"
             }
             Self::SilentSealed => {
-                "check that a member with the same keyring and cluster label runs there; if the cluster has an admin, \
-                 use an invite from that admin"
+                "check that a member with the same keyring and cluster label is running at that address; if the \
+                 cluster has an admin, use an invite from that admin"
             }
             Self::ForeignKey | Self::Unreadable => {
                 "give all members the same keyring and cluster label, or an invite from the admin if the cluster has one"
             }
-            Self::Gone => "start it again, or give this agent a contact that is still in use",
+            Self::Gone => "restart the contact, or give this agent a contact that is still in use",
             #[cfg(feature = "access")]
             Self::InviteRefused(Refusal::NoDate) => "correct the contact's clock",
             #[cfg(feature = "access")]
@@ -86,10 +87,12 @@ impl fmt::Display for ContactFault {
         f.write_str(match self {
             Self::Unresolved(error) => error,
             Self::Silent => "it has never answered",
-            Self::SilentSealed => "it has never answered, and may have another keyring",
+            Self::SilentSealed => "it has never answered, and may be using a different keyring",
             Self::ForeignKey => "it seals its packets by a key that is not in this keyring",
-            Self::Unreadable => "it has never answered, and packets of another keyring or cluster label came",
-            Self::Gone => "it is no member any more",
+            Self::Unreadable => {
+                "it has never answered, and this node has received packets of a different keyring or cluster label"
+            }
+            Self::Gone => "it is no longer a member",
             #[cfg(feature = "access")]
             Self::InviteRefused(refusal) => return write!(f, "the cluster has refused this node: {refusal}"),
         })

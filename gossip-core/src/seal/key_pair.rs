@@ -149,10 +149,10 @@ pub enum KeyPairError {
 impl fmt::Display for KeyPairError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Format => "expected the line `gossip-identity-1 ID KEY`, and at most one more: `pass PASS`",
-            Self::Pass => "a pass has 192 hexadecimal digits",
-            Self::Digits => "the key has 64 hexadecimal digits",
-            Self::Typing => "the key does not fit its id, so one of them has a typing error",
+            Self::Format => "expected the line `gossip-identity-1 ID KEY`, optionally followed by the line `pass PASS`",
+            Self::Pass => "a pass must be 192 hexadecimal digits",
+            Self::Digits => "the key must be 64 hexadecimal digits",
+            Self::Typing => "the key does not match its id; check both for typos",
         })
     }
 }
@@ -216,7 +216,7 @@ mod tests {
         assert_eq!(KeyPair::parse(&format!("# web-1\n\n{line} # new\r\n")).unwrap().id(), pair().id());
         let typed = line.replace("4ccd", "4ccc");
         let errors =
-            [("", "expected"), (&typed, "does not fit"), (&line[..99], "64"), ("gossip-key-1 a b", "expected")];
+            [("", "expected"), (&typed, "does not match"), (&line[..99], "64"), ("gossip-key-1 a b", "expected")];
         for (text, expected) in errors {
             let error = KeyPair::parse(text).unwrap_err().to_string();
             assert!(error.contains(expected) && !error.contains("089b"), "{error}");

@@ -259,12 +259,12 @@ impl fmt::Display for KeyringError {
         }
         f.write_str(match self.mistake {
             ParseErrorKind::Unknown => "expected `gossip-key-1 ID KEY` or `unsealed`",
-            ParseErrorKind::Digits => "a key has 64 hexadecimal digits",
-            ParseErrorKind::Typing => "the key does not fit its id, so one of them has a typing error",
+            ParseErrorKind::Digits => "a key must be 64 hexadecimal digits",
+            ParseErrorKind::Typing => "the key does not match its id; check both for typos",
             ParseErrorKind::Repeated => {
-                "a line above has the same key, or one whose id begins alike; remove it or make a new key"
+                "an earlier line has the same key, or a key with the same id prefix; remove it or generate a new key"
             }
-            ParseErrorKind::TooMany => "a keyring has at most 4 lines; remove those that no member needs",
+            ParseErrorKind::TooMany => "a keyring can have at most 4 lines; remove those that no member needs",
             ParseErrorKind::Empty => "the keyring has neither a key nor the line `unsealed`",
         })
     }
@@ -297,9 +297,9 @@ mod tests {
     fn an_error_names_the_line_and_the_mistake_and_never_the_key() {
         let line = Keyring::line(&[0xab; 32]);
         let typed = line.replacen("abab", "abad", 1);
-        assert!(error(&format!("unsealed\n{typed}")).starts_with("line 2: the key does not fit its id"));
-        assert!(error(&line[..line.len() - 1]).starts_with("line 1: a key has 64"));
-        assert!(error(&format!("{line}\n{line}")).starts_with("line 2: a line above"));
+        assert!(error(&format!("unsealed\n{typed}")).starts_with("line 2: the key does not match its id"));
+        assert!(error(&line[..line.len() - 1]).starts_with("line 1: a key must be 64"));
+        assert!(error(&format!("{line}\n{line}")).starts_with("line 2: an earlier line"));
         assert!(error("\n\nsealed").starts_with("line 3: expected"));
         assert!(error("gossip-key-2 9c4e 00").starts_with("line 1: expected"));
         assert!(error("# nothing\n").starts_with("the keyring has neither"));
@@ -321,7 +321,7 @@ mod tests {
         });
         let four: Vec<String> = lines.by_ref().take(4).collect();
         assert!(Keyring::parse(&four.join("\n")).is_ok());
-        assert!(error(&format!("{}\nunsealed", four.join("\n"))).starts_with("line 5: a keyring has at most 4"));
+        assert!(error(&format!("{}\nunsealed", four.join("\n"))).starts_with("line 5: a keyring can have at most 4"));
     }
 
     #[test]

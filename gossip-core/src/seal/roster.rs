@@ -81,7 +81,7 @@ impl fmt::Display for RosterError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "line {}: expected `allow ID`, `admit ID`, `deny ID` or `unsigned`, where an id has 32 hexadecimal digits",
+            "line {}: expected `allow ID`, `admit ID`, `deny ID` or `unsigned`, where ID is 32 hexadecimal digits",
             self.line
         )
     }

@@ -30,13 +30,13 @@ pub enum DecodeError {
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Truncated => "it ends inside a field",
+            Self::Truncated => "it ends in the middle of a field",
             Self::TrailingBytes => "bytes are left over after a section's last field",
             Self::NonCanonical => "a value is not in its canonical form",
-            Self::OutOfRange => "a value is outside its range",
-            Self::IdReference => "the list of ids does not fit the references",
-            Self::Repeated => "it asks or answers more than one thing",
-            Self::InvalidPeer => "an address is not of this transport",
+            Self::OutOfRange => "a value is out of range",
+            Self::IdReference => "the id list does not match the references to it",
+            Self::Repeated => "it contains more than one request or response",
+            Self::InvalidPeer => "an address is not valid for this transport",
         })
     }
 }

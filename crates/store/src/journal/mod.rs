@@ -175,7 +175,7 @@ impl Journal {
 
         if self.state == FileState::NeedsRewrite {
             self.rewrite_from(first_to_keep)?;
-            tracing::warn!("{} could not be synced and was written anew", self.folder.join(JOURNAL_FILE).display());
+            tracing::warn!("{} could not be synced and was rewritten", self.folder.join(JOURNAL_FILE).display());
         } else {
             let has_new_snapshot = covered > self.covered;
             self.covered = covered;
@@ -185,7 +185,7 @@ impl Journal {
                     Err(error) if self.state == FileState::NeedsRewrite => return Err(error),
                     // The old file is still in place, so the append can go on without the compaction.
                     Err(error) => {
-                        tracing::warn!("cannot shorten {}: {error}", self.folder.join(JOURNAL_FILE).display());
+                        tracing::warn!("cannot truncate {}: {error}", self.folder.join(JOURNAL_FILE).display());
                     }
                 }
             }
@@ -282,7 +282,8 @@ fn create_or_migrate(folder: &Path, marked_number: Option<u64>) -> Result<(), Er
 
     match legacy_bytes {
         Some(bytes) if !is_migrated => {
-            let hint = if path.exists() { "remove it: journal.log has taken its place" } else { LEGACY_RECOVERY_HINT };
+            let hint =
+                if path.exists() { "remove it: it has been replaced by journal.log" } else { LEGACY_RECOVERY_HINT };
             let legacy_error = |reason: String| Error::damaged(&legacy_path, reason).hint(hint);
             let (first_number, batches) = released::read(bytes).map_err(legacy_error)?;
             let last_number = first_number - 1 + batches.len() as u64;
@@ -324,7 +325,7 @@ fn create_journal_file(folder: &Path, first_number: u64, batches: Vec<Batch>) ->
 fn scan_and_verify(path: &Path, last_synced: u64) -> Result<Scan, Error> {
     let read_error = |error| Error::cannot("read", path, &error);
     let Some(mut reader) = File::open(path).and_then(Reader::from_header).map_err(read_error)? else {
-        return Err(damaged_error(path, "it does not begin as a journal"));
+        return Err(damaged_error(path, "it does not start with a journal header"));
     };
 
     let mut layout = Layout::new(reader.position.number);
@@ -381,10 +382,10 @@ fn damaged_error(file: &Path, reason: &str) -> Error {
 }
 
 /// Tells the operator what to do about a damaged journal.
-const RECOVERY_HINT: &str = "restore the whole folder from a backup, without committee.log, or move journal.log and journal.mark away: the agent \
-                    then starts without the changes since the last state.bin, and gets back those that the members it \
-                    joins have";
+const RECOVERY_HINT: &str = "restore the whole directory from a backup, without committee.log, or move journal.log \
+                             and journal.mark away: the agent then starts without the changes since the last \
+                             state.bin, and recovers any that other members still have";
 /// Tells the operator what to do about a damaged journal of versions 0.1.0 and 0.1.1.
-const LEGACY_RECOVERY_HINT: &str = "restore the whole folder from a backup, without committee.log, or move journal.redb and journal.mark away: the \
-                             agent then starts without its writes since the last state.bin, and gets back those that \
-                             the members it joins have";
+const LEGACY_RECOVERY_HINT: &str = "restore the whole directory from a backup, without committee.log, or move \
+                                    journal.redb and journal.mark away: the agent then starts without its writes \
+                                    since the last state.bin, and recovers any that other members still have";

@@ -14,7 +14,7 @@ use crate::tasks::Tasks;
 
 /// Maximum encoded size of a tombstone in a message.
 const TOMBSTONE_LEN: usize = 60;
-/// The reason given for a task that a tombstone ends.
+/// The reason given for a task that a tombstone ends. The simulator recognises such tasks by the last two words.
 const RESULT_EXPIRED_REASON: &[u8] = b"it ended while this member was away, and its result is forgotten";
 
 impl Tasks {

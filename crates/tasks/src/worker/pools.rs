@@ -69,7 +69,7 @@ impl fmt::Display for PoolError {
         match self {
             Self::Closed => f.write_str("the pool is not open"),
             Self::TooManySkills => {
-                write!(f, "the workers of one member may have {} skills together", Tasks::MAX_SKILLS)
+                write!(f, "a member's workers can have at most {} skills in total", Tasks::MAX_SKILLS)
             }
             Self::Advert(error) => error.fmt(f),
         }

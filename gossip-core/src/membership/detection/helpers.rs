@@ -209,7 +209,7 @@ impl<P: Peer> Membership<P> {
                 INFO,
                 member = %cx.table.row(index).member.id,
                 addr = ?cx.table.row(index).addr,
-                "member suspected only here: other members are silent too, so this node may be cut off"
+                "member suspected locally only: other members are also unresponsive, so this node may be partitioned"
             );
         }
         self.mark_suspect(cx, index);

@@ -131,11 +131,7 @@ impl<P: Peer> Membership<P> {
     pub(in crate::membership) fn handle_join_timers(&mut self, cx: &mut Cx<'_, P>) {
         self.join_unknown_sender(cx);
         while let Some(contact) = self.handshakes.poll_failed(cx.now, &cx.config.membership) {
-            explain!(
-                WARN,
-                ?contact,
-                "join failed: no answer within `membership.join_timeout`; the contact is asked again"
-            );
+            explain!(WARN, ?contact, "join failed: no answer within `membership.join_timeout`; retrying");
             self.address_book.record_failed_join(&contact);
             cx.events.push(Event::Join { contact, result: Err(JoinError::NoAnswer) });
         }

@@ -73,7 +73,11 @@ impl<P: Peer> Membership<P> {
     /// Adds a member that was not in the table. Dead members are added too, so that stale updates cannot revive them.
     pub(in crate::membership) fn admit(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> Applied {
         if cx.table.len() >= cx.config.membership.max_members && !self.evict_oldest(cx) {
-            explain!(DEBUG, member = %record.member.id, "member ignored: the table has `membership.max_members`");
+            explain!(
+                DEBUG,
+                member = %record.member.id,
+                "member ignored: the member table is full (`membership.max_members`)"
+            );
             cx.stats.dropped_members += 1;
             return Applied::NoRoom;
         }
@@ -245,7 +249,12 @@ impl<P: Peer> Membership<P> {
         self.checks.close(cx.table, index);
         cx.stats.verdicts += 1;
         let row = cx.table.row(index);
-        explain!(INFO, member = %row.member.id, observers = confirmed.len(), "verdict reached: the member stayed silent");
+        explain!(
+            INFO,
+            member = %row.member.id,
+            observers = confirmed.len(),
+            "verdict reached: the suspected member did not respond"
+        );
         let claim = Claim::Down { by: cx.me.id };
         self.apply_claim(cx, index, PendingClaim { claim, member: row.member, incarnation: row.incarnation });
         if let Some(verdict) = cx.table.state_mut(index).verdict_mut() {
@@ -354,7 +363,11 @@ impl<P: Peer> Membership<P> {
 
     /// Publishes a record that supersedes every record about this node with the given `incarnation`.
     pub(in crate::membership) fn refute(&mut self, cx: &mut Cx<'_, P>, incarnation: u64) {
-        explain!(WARN, incarnation, "record refuted: other members have this node as down, or in another state");
+        explain!(
+            WARN,
+            incarnation,
+            "record refuted: other members consider this node down, or have an incorrect state for it"
+        );
         cx.stats.refutations += 1;
         cx.table.signals.raise(crate::relay::Signal::Refuted);
         // Record the refutation in this node's own state, so that the new record gets extra retransmissions like that

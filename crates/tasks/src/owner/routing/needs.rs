@@ -61,11 +61,14 @@ impl Needs {
     pub fn check(&self) -> Result<(), InvalidNeeds> {
         let tags: usize = self.tags.iter().map(|(key, value)| key.len() + value.len() + 2).sum();
         let rules = [
-            (self.skills.len() < MAX_SKILLS, "a task may need at most 16 skills"),
-            (self.share <= 100, "the share of the skills is a percentage from 0 to 100"),
-            (tags <= MAX_TAGS, "the tags of a task may have at most 1024 bytes"),
-            (self.key.as_ref().is_none_or(|key| (1..=MAX_KEY).contains(&key.len())), "a key has 1 to 256 bytes"),
-            ((0.0..=1.0).contains(&self.min_trust), "trust is a number from 0 to 1"),
+            (self.skills.len() < MAX_SKILLS, "a task can require at most 16 skills"),
+            (self.share <= 100, "the share of skills must be a percentage from 0 to 100"),
+            (tags <= MAX_TAGS, "a task's tags must total at most 1024 bytes"),
+            (
+                self.key.as_ref().is_none_or(|key| (1..=MAX_KEY).contains(&key.len())),
+                "a key must be 1 to 256 bytes long",
+            ),
+            ((0.0..=1.0).contains(&self.min_trust), "trust must be a number from 0 to 1"),
         ];
         rules.into_iter().try_for_each(|(holds, rule)| holds.then_some(()).ok_or(InvalidNeeds(rule)))
     }

@@ -22,7 +22,7 @@ impl<P: Peer> Membership<P> {
         if !cx.table.paths.own_delay.turns.record(cx.now, due, grace) {
             return;
         }
-        explain!(INFO, late_by = ?cx.now.since(due), "verdicts postponed: `handle_timeout` was called late");
+        explain!(INFO, late_by = ?cx.now.since(due), "failure detection postponed: `handle_timeout` was called late");
         let until = cx.now + grace;
         self.promises.postpone(until);
         self.checks.forget_unanswered();
