@@ -319,7 +319,7 @@ impl Wishes {
         #[cfg(feature = "committee")]
         if self.committee.as_ref().is_some_and(|declared| !declared.is_valid()) {
             let max = gossip_committee::MAX_SEATS;
-            return Err(Error::invalid(format!("a committee has 1 to {max} members, and no name twice")));
+            return Err(Error::invalid(format!("a committee must have 1 to {max} members, with no duplicate names")));
         }
         Ok(())
     }

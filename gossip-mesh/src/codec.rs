@@ -26,7 +26,7 @@ impl<T: serde::Serialize + serde::de::DeserializeOwned> Codec<T> {
 fn from_json<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, BoxError> {
     serde_json::from_slice(bytes).map_err(|error| match error.is_data() {
         true => error.into(),
-        false => format!("it is not JSON, in which a text needs quotes: {error}").into(),
+        false => format!("it is not JSON (strings must be quoted): {error}").into(),
     })
 }
 
@@ -38,7 +38,7 @@ fn to_json<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> Resu
         && let Err(error) = serde_json::from_str::<T>(&json)
         && error.to_string().starts_with("invalid type: null")
     {
-        return Err(format!("JSON cannot hold the value, as with NaN or an infinity: {error}").into());
+        return Err(format!("the value cannot be represented in JSON (for example, NaN or infinity): {error}").into());
     }
     Ok(json.into())
 }

@@ -8,6 +8,10 @@ use gossip_core::broadcast::BroadcastError;
 use gossip_core::kv::KvError;
 use gossip_member::ProfileError;
 
+/// Released Python clients look for this phrase in an error message to detect that their agent is shutting down. Do not
+/// reword it.
+const LEFT_OR_STOPPED: &str = "has left or was stopped";
+
 /// The result of a call to this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -137,13 +141,13 @@ impl Error {
     }
 
     pub(crate) fn stopped() -> Self {
-        Self::new(ErrorKind::Stopped, "the member has left or was stopped")
+        Self::new(ErrorKind::Stopped, format!("the member {LEFT_OR_STOPPED}"))
     }
 
     /// The error of a call that was under way when the member stopped.
     pub(crate) fn interrupted() -> Self {
-        Self::new(ErrorKind::Stopped, "the member stopped before it knew the outcome")
-            .hint("it may have taken effect: check that at another member before you try again")
+        Self::new(ErrorKind::Stopped, "the member stopped before the outcome was known")
+            .hint("the operation may have taken effect; check on another member before you try again")
             .caused_by(Cause::Unconfirmed)
     }
 
@@ -172,7 +176,7 @@ impl Error {
 
     pub(crate) fn of_broadcast(message: impl Display, error: BroadcastError) -> Self {
         let refusal = match error {
-            BroadcastError::Busy { .. } => Self::new(ErrorKind::Busy, message).hint("try again a little later"),
+            BroadcastError::Busy { .. } => Self::new(ErrorKind::Busy, message).hint("try again shortly"),
             BroadcastError::Disabled => {
                 Self::new(ErrorKind::Other, message).hint("set broadcast.enabled in the configuration")
             }
@@ -200,5 +204,15 @@ impl fmt::Debug for Error {
 impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         Some(&**self.source.0.as_ref()?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stopped_error_has_the_phrase_that_python_matches() {
+        assert!(Error::stopped().message.contains("has left or was stopped"));
     }
 }

@@ -45,7 +45,7 @@ impl Failure {
         match self {
             Self::Error(message) => message,
             Self::Panic => format!("the {role} panicked"),
-            Self::NoRuntime => format!("the runtime of the {role} has ended"),
+            Self::NoRuntime => format!("the {role}'s runtime has shut down"),
         }
     }
 }
@@ -79,7 +79,7 @@ impl<I: Send + 'static> Handler<I> {
         match outcome {
             Ok(output) => output.map_err(|error| Failure::Error(error.to_string())),
             Err(panic) => {
-                tracing::warn!("a handler has panicked: {}", message_of(&*panic));
+                tracing::warn!("a handler panicked: {}", message_of(&*panic));
                 executor.handle_panic(message_of(&*panic));
                 Err(Failure::Panic)
             }
@@ -122,7 +122,7 @@ async fn run_blocking(
     call: impl FnOnce() -> Output + Send + 'static,
 ) -> Result<Outcome, Failure> {
     let permit = executor.timeout(THREAD_TIMEOUT, threads.acquire_owned()).await;
-    let permit = permit.ok_or_else(|| Failure::Error("all threads are still in earlier calls".into()))?;
+    let permit = permit.ok_or_else(|| Failure::Error("all threads are still busy with earlier calls".into()))?;
     let span = executor.span.clone();
     let (outcome_tx, outcome_rx) = oneshot::channel();
     let spawned = executor.spawn_blocking_handler(Box::new(move || {

@@ -162,8 +162,8 @@ impl<P: Address> Shared<P> {
         let (used, free) = self.disk.files()?.used_and_free_bytes()?;
         let usage = (used.saturating_mul(2), used.saturating_add(free));
         let limit = Limit::new("disk_bytes", "bytes for the data directory and its next rewrite", usage)
-            .with_effect("snapshots may fail, and the journals then fill the disk")
-            .with_way_back("free space on the disk of the data directory, or enlarge it")
+            .with_effect("snapshots may fail, and the journals will then fill the disk")
+            .with_way_back("free space on the disk that holds the data directory, or enlarge the disk")
             .with_failure(Kind::Disk);
         Some(limit)
     }
@@ -171,7 +171,7 @@ impl<P: Address> Shared<P> {
 
 /// The label is `reason`, as in the metrics of refusals.
 fn limits(page: &mut Metrics, limits: &[Limit]) {
-    page.family("limit_used", "gauge", "Amount in use of each limit that ordinary use can reach.");
+    page.family("limit_used", "gauge", "Current usage of each limit that can be reached in normal use.");
     for limit in limits {
         page.sample("limit_used", &[("reason", limit.name)], limit.used);
     }
@@ -182,7 +182,7 @@ fn limits(page: &mut Metrics, limits: &[Limit]) {
 }
 
 fn queries(page: &mut Metrics, stats: &QueryStats) {
-    page.family("query_dropped_total", "counter", "Questions and replies of queries that were dropped, by reason.");
+    page.family("query_dropped_total", "counter", "Query requests and replies that were dropped, by reason.");
     for (why, count) in [("too_many_waiting", stats.refused)].iter().chain(&stats.dropped) {
         page.sample("query_dropped_total", &[("reason", why)], count);
     }
@@ -193,11 +193,11 @@ fn queries(page: &mut Metrics, stats: &QueryStats) {
 #[cfg(feature = "tasks")]
 fn tasks(page: &mut Metrics, tasks: &gossip_tasks::Tasks) {
     let count = tasks.counters();
-    page.gauge("tasks_waiting", "Tasks that wait here for a worker.", tasks.waiting());
-    page.gauge("tasks_running", "Tasks that run here.", tasks.running());
-    page.counter("tasks_started_total", "Tasks that started here.", count.started);
-    page.counter("tasks_submitted_total", "Tasks that were submitted here.", count.submitted);
-    page.family("tasks_ended_total", "counter", "Tasks from here that have ended, by result.");
+    page.gauge("tasks_waiting", "Tasks on this member that are waiting for a worker.", tasks.waiting());
+    page.gauge("tasks_running", "Tasks that are running on this member.", tasks.running());
+    page.counter("tasks_started_total", "Tasks started on this member.", count.started);
+    page.counter("tasks_submitted_total", "Tasks submitted on this member.", count.submitted);
+    page.family("tasks_ended_total", "counter", "Tasks submitted on this member that have ended, by result.");
     let ended = [
         ("done", count.done),
         ("failed", count.failed),
@@ -236,14 +236,19 @@ fn skills(page: &mut Metrics, rows: &[crate::tasks::SkillSummary]) {
 fn load(page: &mut Metrics, tasks: &mut gossip_tasks::Tasks, now: gossip_core::Instant) {
     let load = tasks.load(now);
     let used = (tasks.running() as f64 / f64::from(load.slots.max(1))).min(1.0);
-    page.gauge("task_slots", "Slots of the workers here.", load.slots);
-    page.gauge("task_slots_used_ratio", "Share of the slots here that have a task.", used);
-    let help = "Share of slots with tasks of this member at the busiest worker, minus that at the idlest one.";
+    page.gauge("task_slots", "Worker slots on this member.", load.slots);
+    page.gauge("task_slots_used_ratio", "Fraction of this member's slots that are in use.", used);
+    let help = "Difference between the busiest and the least busy worker in the fraction of slots running this \
+                member's tasks.";
     page.gauge("task_slots_spread", help, load.spread);
     page.gauge("task_workers", "Live members with a worker.", load.workers);
-    page.gauge("task_workers_hot", "Workers that take no tasks because of their processor load.", load.hot);
-    page.gauge("task_workers_avoided", "Workers that this member avoids for wrong results.", load.avoided);
-    let help = "Tasks of this member that started elsewhere while one of their workers was hot.";
+    page.gauge("task_workers_hot", "Workers that are not accepting tasks because of their CPU load.", load.hot);
+    page.gauge(
+        "task_workers_avoided",
+        "Workers that this member avoids because they returned wrong results.",
+        load.avoided,
+    );
+    let help = "This member's tasks that started elsewhere while one of their workers was above its CPU load limit.";
     page.counter("tasks_moved_total", help, tasks.counters().moved);
 }
 
@@ -258,13 +263,21 @@ fn committee(
     if seats.is_empty() {
         return;
     }
-    page.gauge("committee_seats", "Seats of the committee.", seats.len());
-    let help = "Seats that may still fail before the committee is read-only; -1 if it is.";
+    page.gauge("committee_seats", "Number of seats in the committee.", seats.len());
+    let help = "Seats that can still fail before the committee becomes read-only; -1 if it already is.";
     page.gauge("committee_spare_seats", help, spare.map_or_else(|| "-1".into(), |spare| spare.to_string()));
-    page.gauge("committee_height", "Number of the last decision that this member knows.", layer.moment().height);
+    page.gauge("committee_height", "Number of the latest decision known to this member.", layer.moment().height);
     page.counter("committee_decisions_total", "Decisions that this seat took part in.", stats.decisions);
-    page.counter("committee_rounds_total", "Rounds of these decisions.", stats.rounds);
-    page.family("committee_decide_seconds", "histogram", "Time from the beginning of a height to its decision.");
+    page.counter(
+        "committee_rounds_total",
+        "Consensus rounds used for the decisions that this seat took part in.",
+        stats.rounds,
+    );
+    page.family(
+        "committee_decide_seconds",
+        "histogram",
+        "Time from the start of a consensus instance to its decision.",
+    );
     for (limit, count) in gossip_committee::Stats::LIMITS.into_iter().zip(stats.within) {
         let limit = std::time::Duration::from_millis(limit).as_secs_f64().to_string();
         page.sample("committee_decide_seconds_bucket", &[("le", &limit)], count);
@@ -275,7 +288,7 @@ fn committee(
     if let Some(lowest) = seats.iter().filter_map(|seat| layer.participation(*seat)).min_by(f64::total_cmp) {
         page.gauge(
             "committee_participation",
-            "Share of the last decisions in which the least active seat voted.",
+            "Fraction of recent decisions in which the least active seat voted.",
             lowest,
         );
     }
@@ -286,7 +299,7 @@ fn disk(page: &mut Metrics, disk: &DiskState) {
     page.gauge("disk_writes_waiting", "Local writes that are waiting for the disk.", disk.stats.waiting);
     let help = "1 if writes are refused because the disk does not accept them, otherwise 0.";
     page.gauge("disk_refusing", help, u8::from(disk.refusal.is_some()));
-    let help = "Writes to the journal, each with all changes of keys since the last one.";
+    let help = "Writes to the journal, each containing all key changes since the previous write.";
     page.counter("disk_commits_total", help, disk.stats.commits);
     page.counter("disk_snapshots_total", "Snapshots written.", disk.stats.snapshots);
 }

@@ -61,7 +61,10 @@ impl Invite {
                 ErrorKind::Invalid,
                 "gossip does not pass GOSSIP_INVITE to the commands that it runs",
             )
-            .hint("start the outer gossip with GOSSIP_PASS_INVITE=1, or unset GOSSIP_INVITE_WITHHELD to do without"));
+            .hint(
+                "start the outer gossip with GOSSIP_PASS_INVITE=1, or unset GOSSIP_INVITE_WITHHELD to run without an \
+                 invite",
+            ));
         }
         Self::warn_if_variable_is_empty();
         let parse = |value: std::ffi::OsString| Self::parse(&Zeroizing::new(value.to_string_lossy().into_owned()));
@@ -73,7 +76,7 @@ impl Invite {
     #[doc(hidden)]
     pub fn warn_if_variable_is_empty() {
         if std::env::var_os(Self::VARIABLE).is_some_and(|value| value.is_empty()) {
-            tracing::warn!("GOSSIP_INVITE is set but empty, so it gives this member neither contacts nor a key");
+            tracing::warn!("GOSSIP_INVITE is set but empty, so it provides neither contacts nor a key");
         }
     }
 
@@ -128,8 +131,9 @@ impl<P: Address> Mesh<P> {
     /// [admin](crate::access), because only the admin can issue invites.
     pub fn invite(&self) -> Result<Invite> {
         if self.access_status().is_some() {
-            return Err(Error::invalid("this cluster has an admin, who alone can invite")
-                .hint("`gossip invite --admin FILE` invites, and `gossip rotate --admin FILE` changes the key"));
+            return Err(Error::invalid("this cluster has an admin, and only the admin can create invites").hint(
+                "`gossip invite --admin FILE` creates an invite, and `gossip rotate --admin FILE` changes the key",
+            ));
         }
         self.invite_with_key()
     }

@@ -43,7 +43,9 @@ pub(crate) async fn problems<P: Address>(shared: Arc<Shared<P>>) {
 pub(crate) fn not_handed_over(owed: &Owed) {
     match owed {
         Owed::Letters(count) => {
-            tracing::warn!("{count} unread messages are lost: only an agent with --data-dir keeps them");
+            tracing::warn!(
+                "{count} unread messages are lost, because only an agent with --data-dir keeps them across restarts"
+            );
         }
         _ => tracing::warn!("not handed over to another member: {owed}"),
     }
@@ -77,7 +79,7 @@ impl<'a, P: Address> Log<'a, P> {
                 tracing::info!("joined through {contact}: {live} live members");
             }
             Event::Join { contact, result: Err(JoinError::NoAnswer) } if !self.is_alone() => {
-                tracing::info!("{contact} did not answer; others did");
+                tracing::info!("{contact} did not answer, but other members did");
             }
             Event::Join { contact, result: Err(JoinError::NoAnswer) } => {
                 let obstacle = crate::loopback::obstacle(self.bound, std::slice::from_ref(contact));
@@ -97,15 +99,16 @@ impl<'a, P: Address> Log<'a, P> {
                 tracing::info!("other members now see this one at {observed}, its advertised address");
             }
             Event::SeenAt { observed, advertised } => tracing::warn!(
-                "other members see this one at {observed}, but it advertises {advertised}: its address is translated \
-                 on the way, or --advertise is wrong; it is reached through relays where necessary"
+                "other members see this one at {observed}, but it advertises {advertised}: either it is behind NAT \
+                 or --advertise is wrong; relays are used where necessary"
             ),
             Event::NarrowPath { peer } => tracing::warn!(
-                "datagrams of the usual length do not reach {peer}, so it gets shorter ones; if large messages do not \
+                "full-size datagrams do not reach {peer}, so smaller ones are being sent; if large messages do not \
                  arrive there, lower transport.datagram_mtu on all members"
             ),
             Event::Stranger { addr, .. } => tracing::warn!(
-                "a member of another cluster at {addr} tried to join and was kept out; `gossip join {addr}` merges the clusters"
+                "a member of another cluster at {addr} tried to join and was rejected; `gossip join {addr}` merges \
+                 the clusters"
             ),
             #[cfg(feature = "encryption")]
             Event::Access => self.access.update(self.shared),
@@ -126,16 +129,18 @@ impl<'a, P: Address> Log<'a, P> {
                     .with(|node, _| node.keyring().map(crate::secrets::key_names))
                     .unwrap_or_default();
                 tracing::warn!(
-                    "{peer} seals its packets by a key whose id begins with {mark:02x}, but this keyring has {keys}; all \
-                     members need the same keyring"
+                    "{peer} seals its packets by a key that is not in this keyring (its id begins with {mark:02x}, \
+                     and the keyring has {keys}); all members need the same keyring"
                 );
             }
             Event::Namesake { id, winner, loser } => self.namesake(*id, winner, loser),
             Event::ClockSkew { ahead_ms } => tracing::warn!(
-                "a member's clock is {ahead_ms} ms ahead of this one, so its values are shown if others were written \
-                 at the same time; synchronise the clocks of all machines"
+                "a member's clock is {ahead_ms} ms ahead of the local clock, so its values take precedence over \
+                 concurrent writes; synchronise the clocks of all machines"
             ),
-            Event::Lagged(missed) => tracing::debug!("{missed} events were not logged: too many at once"),
+            Event::Lagged(missed) => {
+                tracing::debug!("{missed} events were not logged: too many occurred in a short time");
+            }
             _ => {}
         }
     }
@@ -153,14 +158,14 @@ impl<'a, P: Address> Log<'a, P> {
         let name = Profile::decode(id, &metadata).name;
         let (winner, loser) = (&winner.addr, &loser.addr);
         if id == me && addr.as_ref() != Some(winner) {
-            tracing::error!("another live member has the name {name}, too: {winner} started later and keeps it");
+            tracing::error!("another live member is also named {name}; {winner} started later and keeps the name");
             let error = Error::new(
                 ErrorKind::Namesake,
                 format!("another live member bears this one's name: {winner} keeps it"),
             );
-            *lock(&self.shared.fault) = Some(error.hint("give each member its own name, and its own data directory"));
+            *lock(&self.shared.fault) = Some(error.hint("give each member its own name and its own data directory"));
         } else {
-            tracing::warn!("two live members have the name {name}: {winner} keeps it, {loser} stops");
+            tracing::warn!("two live members have the name {name}: {winner} keeps it, and {loser} will stop");
         }
     }
 
@@ -175,8 +180,8 @@ impl<'a, P: Address> Log<'a, P> {
         });
         if let Some(former) = former {
             tracing::warn!(
-                "{name} has the address {} of {former}, which failed: if it came from another cluster, the two have \
-                 merged; --cluster LABEL keeps clusters apart",
+                "{name} has the address {} of {former}, a failed member; if it came from another cluster, the two \
+                 have merged; --cluster LABEL keeps clusters apart",
                 event.addr
             );
         }

@@ -10,7 +10,7 @@ pub(crate) fn obstacle<P: Any>(bound: SocketAddr, contact: &[P]) -> Option<Strin
     let is_cut_off = is_loopback(&bound) && !contact.is_empty() && contact.iter().all(is_elsewhere);
     is_cut_off.then(|| {
         format!(
-            "this member listens on the loopback address {bound}, so it reaches no other machine: start it with \
+            "this member listens on the loopback address {bound}, so it cannot reach other machines; start it with \
              --bind 0.0.0.0 (in Rust, `Builder::bind`)"
         )
     })

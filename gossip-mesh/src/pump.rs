@@ -228,7 +228,7 @@ impl<P: Address> Pump<P> {
                 // The wait has timed out, but a large snapshot may need that long. Keep waiting.
                 None if self.writes_in_flight.iter().all(|target| target.is_snapshot()) => {}
                 _ => {
-                    tracing::error!("the last changes are lost: the disk does not finish a write");
+                    tracing::error!("the most recent changes are lost: timed out waiting for a disk write to complete");
                     return;
                 }
             }
@@ -236,7 +236,7 @@ impl<P: Address> Pump<P> {
         }
 
         if self.failing_files.contains(&WriteTarget::Inbox) {
-            tracing::error!("the last changes of the inbox are lost: the disk has refused them");
+            tracing::error!("the most recent inbox changes are lost: they could not be written to disk");
         }
     }
 
@@ -349,7 +349,7 @@ impl<P: Address> Pump<P> {
                 tracing::debug!("{reason}");
             }
         } else if self.unresolved_contacts.remove(name) {
-            tracing::info!("the contact {name} was found");
+            tracing::info!("the contact {name} was resolved");
         }
     }
 

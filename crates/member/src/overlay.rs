@@ -29,7 +29,7 @@ pub fn overlay(base: &Config, table: &Table) -> Result<Config, BadKey> {
             if error.message().starts_with("unknown field") {
                 return unknown(base, &key);
             }
-            BadKey { key: key.clone(), problem: format!("{value} does not fit: {}", error.message()) }
+            BadKey { key: key.clone(), problem: format!("{value} is not a valid value: {}", error.message()) }
         })?;
     }
     config

@@ -42,7 +42,7 @@ impl std::error::Error for ProfileError {}
 impl From<gossip_core::CommandError> for ProfileError {
     fn from(error: gossip_core::CommandError) -> Self {
         let message = format!("name and tags cannot be sent: {error}");
-        Self { message, hint: "use fewer tags, raise `transport.datagram_mtu`, or turn the stream lane on" }
+        Self { message, hint: "use fewer tags, raise `transport.datagram_mtu`, or enable the stream lane" }
     }
 }
 
@@ -95,7 +95,7 @@ impl Profile {
         check_name(name)?;
         // Such a key could not be written as KEY=VALUE, so no command could select members by it.
         if let Some(key) = tags.keys().find(|key| key.is_empty() || key.contains('=')) {
-            let message = format!("`{key}` cannot be the key of a tag");
+            let message = format!("`{key}` is not a valid tag key");
             return Err(ProfileError { message, hint: "a key must not be empty or contain `=`" });
         }
         Ok(Self { name: name.to_string(), tags })
@@ -108,8 +108,10 @@ impl Profile {
     pub fn encode(&self, max: usize) -> Result<Vec<u8>, ProfileError> {
         let bytes = Metadata::of(self).encode();
         if bytes.len() > max {
-            let message =
-                format!("name and tags take {} bytes, but a member's metadata can have at most {max}", bytes.len());
+            let message = format!(
+                "name and tags take up {} bytes, but a member's metadata can be at most {max} bytes",
+                bytes.len()
+            );
             let hint = "use fewer or shorter tags, and store the rest with `gossip set --own`";
             return Err(ProfileError { message, hint });
         }
@@ -167,7 +169,7 @@ fn check_name(name: &str) -> Result<(), ProfileError> {
         return Ok(());
     };
     let message = format!("the name `{}` {problem}", name.escape_debug());
-    Err(ProfileError { message, hint: "a name may contain letters, digits, `.`, `_` and `-`" })
+    Err(ProfileError { message, hint: "a name may only contain letters, digits, `.`, `_` and `-`" })
 }
 
 #[cfg(test)]

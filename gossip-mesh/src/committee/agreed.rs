@@ -123,10 +123,12 @@ fn denied(key: &str, reply: &Reply) -> Error {
     let (kind, why) = match reply {
         Reply::Conflict(0) => (ErrorKind::Conflict, "does not exist".into()),
         Reply::Conflict(version) => (ErrorKind::Conflict, format!("has version {version}")),
-        Reply::Full => (ErrorKind::Busy, "does not fit: the committee has too many keys".into()),
+        Reply::Full => (ErrorKind::Busy, "cannot be stored: the committee has too many keys".into()),
         _ => (
             ErrorKind::Invalid,
-            "is empty or too long, or its value is too long: 256 and 8192 bytes are allowed".into(),
+            "is empty or too long, or its value is too long: the limits are 256 bytes for a key and 8192 bytes for a \
+             value"
+                .into(),
         ),
     };
     Error::new(kind, format!("the agreed key {key:?} {why}"))

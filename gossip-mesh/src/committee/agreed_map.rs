@@ -96,9 +96,11 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
                 Err(error) if error.kind != ErrorKind::Conflict => return Err(error),
                 Err(_) if shared.now() < deadline => {}
                 Err(_) => {
-                    let message =
-                        format!("others have kept changing {} for {COMMITTEE_TIMEOUT:?}", self.view.subject(key));
-                    return Err(Error::new(ErrorKind::Conflict, message).hint("let its writers take one lock"));
+                    let message = format!(
+                        "could not update {}: other writers kept changing it for {COMMITTEE_TIMEOUT:?}",
+                        self.view.subject(key)
+                    );
+                    return Err(Error::new(ErrorKind::Conflict, message).hint("use a lock to serialise its writers"));
                 }
             }
         }

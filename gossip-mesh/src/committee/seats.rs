@@ -138,10 +138,12 @@ impl<P: Address> Committee<P> {
         let is_stored = self.inspect(|layer, _| Growth::of(layer)) == Some(wish);
         match done.transpose()? {
             Some(()) if is_stored => Ok(()),
-            Some(()) => Err(Error::new(ErrorKind::Conflict, "the committee has not kept this size")
-                .hint("another command has changed the committee meanwhile, or its agreed keys are at their limit")),
-            None if self.mode() == Mode::None => Err(Error::new(ErrorKind::Timeout, "no committee is founded yet")
-                .hint("the founding goes on: it waits for more members, or for their consent")),
+            Some(()) => Err(Error::new(ErrorKind::Conflict, "the requested committee size was not applied")
+                .hint("another command changed the committee in the meantime, or its agreed keys are at their limit")),
+            None if self.mode() == Mode::None => {
+                Err(Error::new(ErrorKind::Timeout, "no committee has been founded yet")
+                    .hint("founding continues in the background, and is waiting for more members or for their consent"))
+            }
             None if is_stored && self.mode() == Mode::Normal => Err(unseated()),
             None => Err(self.timeout_error()),
         }
@@ -154,8 +156,11 @@ impl<P: Address> Committee<P> {
     pub async fn joined(&self, timeout: Duration) -> Result<()> {
         let joined = self.until(|services, _| services.knows_cluster() || services.committee().committee().has_vote());
         self.shared.runtime.timeout(timeout, joined).await.ok_or_else(|| {
-            Error::new(ErrorKind::Timeout, "this member has not joined its cluster yet, which may have a committee")
-                .hint("`gossip status` shows what it waits for")
+            Error::new(
+                ErrorKind::Timeout,
+                "this member has not joined its cluster yet, so it cannot tell whether a committee already exists",
+            )
+            .hint("`gossip status` shows what it is waiting for")
         })?
     }
 
@@ -178,9 +183,12 @@ impl<P: Address> Committee<P> {
             }
             let silent = layer.unconfirmed_seats(asked_at).into_iter().filter(|id| members.contains(id));
             let names: Vec<String> = silent.map(|id| Profile::of(&node.members(), id).name).collect();
-            let message = format!("this change would end the committee's majority: {} cannot vote", names.join(", "));
-            Err(Error::new(ErrorKind::Conflict, message)
-                .hint("name members that run; `gossip committee --force` or `force_change` makes the change anyway"))
+            let message =
+                format!("this change would leave the committee without a majority: {} cannot vote", names.join(", "));
+            Err(Error::new(ErrorKind::Conflict, message).hint(
+                "choose members that are running; `gossip committee --force` or `force_change` makes the change \
+                 anyway",
+            ))
         })
     }
 
@@ -193,8 +201,11 @@ impl<P: Address> Committee<P> {
 
     fn check_faults(&self, faults: Faults) -> Result<()> {
         if faults == Faults::Lies && self.inspect(|layer, _| layer.exists() && layer.faults() != faults) {
-            return Err(Error::new(ErrorKind::Conflict, "the committee exists, and trusts its members")
-                .hint("only a new committee can be made to tolerate liars"));
+            return Err(Error::new(
+                ErrorKind::Conflict,
+                "the committee already exists and is not Byzantine fault tolerant",
+            )
+            .hint("Byzantine fault tolerance can only be enabled for a new committee"));
         }
         Ok(())
     }
@@ -211,6 +222,6 @@ impl<P: Address> Committee<P> {
 }
 
 fn unseated() -> Error {
-    Error::new(ErrorKind::Timeout, "decided, but not all new members have joined the committee yet")
-        .hint("they join as soon as they can be reached: `gossip committee` shows them")
+    Error::new(ErrorKind::Timeout, "the change was decided, but not all new members have joined the committee yet")
+        .hint("they will join as soon as they are reachable; `gossip committee` shows them")
 }

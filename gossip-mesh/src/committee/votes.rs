@@ -29,7 +29,8 @@ impl<P: Address> Committee<P> {
             live.filter(|it| !tags.is_empty() && has_tags(it, tags)).map(|it| it.id).collect()
         });
         if voters.is_empty() && !tags.is_empty() {
-            return Err(Error::invalid("no live member has the tags of the voters").hint("`gossip members` shows tags"));
+            return Err(Error::invalid("no live member has the tags required of voters")
+                .hint("`gossip members` shows each member's tags"));
         }
         for name in names.iter().map(AsRef::as_ref) {
             let id = name.parse::<NodeId>().ok();
@@ -37,13 +38,16 @@ impl<P: Address> Committee<P> {
             // A member that came back with a new key pair has its name twice.
             let Some((id, ..)) = named.max_by_key(|(_, is_live, _)| *is_live) else {
                 return Err(Error::new(ErrorKind::NotFound, format!("no member {name:?} is known"))
-                    .hint("name it as the list of members does"));
+                    .hint("use the name shown in the member list"));
             };
             voters.insert(*id);
         }
         if voters.len() > MAX_VOTERS {
-            return Err(Error::invalid(format!("these are {} voters, but the limit is {MAX_VOTERS}", voters.len()))
-                .hint("choose fewer, with one more tag"));
+            return Err(Error::invalid(format!(
+                "the proposal would have {} voters, but the limit is {MAX_VOTERS}",
+                voters.len()
+            ))
+            .hint("add another tag to select fewer voters"));
         }
         Ok(voters.into_iter().collect())
     }

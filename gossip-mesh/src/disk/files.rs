@@ -24,7 +24,7 @@ const TASKS: &str = "tasks";
 /// The file with the access list and the key of the cluster.
 #[cfg(feature = "encryption")]
 const ACCESS: &str = "access";
-const CHECK_OWNER: &str = "check that the agent's user may read and write the data directory and all its files";
+const CHECK_OWNER: &str = "check that the agent's user can read and write the data directory and all its files";
 
 /// The open files of a member. Each has a lock of its own, so that a slow one delays no other.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl Files {
         let wanted = is_binding.then(|| name.clone());
         let (dir, start) = DataDir::open(folder, wanted.as_deref(), || name, unix_ms).map_err(failure)?;
         if start.state_missing {
-            tracing::warn!("the data directory has no snapshot of the last run: starting without its older keys");
+            tracing::warn!("the data directory has no snapshot from the previous run; starting without its older keys");
         }
         let (tasks, saved) = Part::open(folder, TASKS).map_err(failure)?;
         let (committee, logged) = Log::open(folder).map_err(failure)?;

@@ -18,7 +18,10 @@ pub(crate) enum SeenFile {}
 
 impl Files {
     pub(crate) fn open(folder: &Path, _: String, _: bool, _: u64) -> Result<Opened> {
-        Err(Error::invalid(format!("cannot open {}: a data directory needs Unix or Windows", folder.display())))
+        Err(Error::invalid(format!(
+            "cannot open {}: data directories are only supported on Unix and Windows",
+            folder.display()
+        )))
     }
 
     pub(crate) fn read<R>(&self, _: impl FnOnce(Pieces<'_>) -> R) -> Result<R> {

@@ -66,5 +66,5 @@ pub fn check_name(name: &str) -> Result<()> {
         return Ok(());
     }
     Err(Error::invalid(format!("`{}` cannot be the name of a query", name.escape_debug()))
-        .hint(format!("a name has 1 to {MAX_NAME} bytes: letters, digits, `.`, `_` and `-`")))
+        .hint(format!("a name must be 1 to {MAX_NAME} bytes long and contain only letters, digits, `.`, `_` and `-`")))
 }

@@ -229,7 +229,7 @@ impl<P: Address> Batch<P> {
             outcomes.extend(updates.into_iter().filter_map(|(id, update)| Some((id, update.safe?))));
         }
         let stopped = |id| Error {
-            message: format!("the member stopped before the task {id} had all copies"),
+            message: format!("the member stopped before all copies of the task {id} were made"),
             ..Error::interrupted()
         };
         self.ids.iter().map(|id| outcomes.get(id).cloned().unwrap_or_else(|| Err(stopped(id))).map(|()| *id)).collect()
@@ -238,7 +238,7 @@ impl<P: Address> Batch<P> {
 
 fn timeout_error(id: TaskId) -> Error {
     Error::new(ErrorKind::Timeout, format!("the task {id} was submitted, but not all copies were made in time"))
-        .hint("it runs all the same, so do not submit it again")
+        .hint("it will still run, so do not submit it again")
 }
 
 impl<P: Address> Drop for Batch<P> {

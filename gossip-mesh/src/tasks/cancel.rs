@@ -28,11 +28,16 @@ impl<P: Address> Queue<P> {
         }
         outcome.await.map_err(|_| Error::interrupted())?.map_err(|error| match error {
             CancelError::NotSaved(reason) => {
-                Error::new(ErrorKind::Disk, format!("the end of the task {id} is not on this disk: {reason}"))
-                    .hint("make room or repair the data directory: until then a restart may bring the task back")
+                Error::new(ErrorKind::Disk, format!("the cancellation of the task {id} is not on this disk: {reason}"))
+                    .hint(
+                        "free up disk space or repair the data directory; until then, a restart may bring the task \
+                         back",
+                    )
             }
-            _ => Error::new(ErrorKind::Timeout, format!("the owner of the task {id} has not confirmed its end"))
-                .hint("it may still run: cancel it again"),
+            _ => {
+                Error::new(ErrorKind::Timeout, format!("the owner of the task {id} has not confirmed the cancellation"))
+                    .hint("it may still run, so cancel it again")
+            }
         })
     }
 }

@@ -120,9 +120,11 @@ impl Clients {
 
     /// Tells a submitter that its task is not on this member's disk.
     pub(crate) fn refuse(&self, id: TaskId, reason: &str) {
-        let error =
-            Error::new(ErrorKind::Disk, format!("the task {id} is in the cluster but not on this disk: {reason}"))
-                .hint("make room or repair the data directory: the member keeps trying to write it");
+        let error = Error::new(
+            ErrorKind::Disk,
+            format!("the task {id} was submitted to the cluster, but not saved to the local disk: {reason}"),
+        )
+        .hint("make room on the disk or repair the data directory; the member keeps retrying the write");
         self.update_batches(id, |update| update.safe = Some(Err(error.clone())));
     }
 
@@ -239,7 +241,7 @@ impl<P: Address> Queue<P> {
         };
         let stop = if is_planned { Tasks::give_back } else { Tasks::stop_work };
         if let Err(error) = self.with(|tasks, node, now| stop(tasks, node, now, seat)) {
-            tracing::warn!("cannot withdraw the advert for tasks: {error}");
+            tracing::warn!("cannot withdraw this member's worker advertisement: {error}");
         }
     }
 

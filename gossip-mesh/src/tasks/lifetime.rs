@@ -73,7 +73,8 @@ impl Drop for RunGuard {
         *stage = if *stage == Stage::OnThread { Stage::Stuck } else { Stage::Over };
         if *stage == Stage::Stuck {
             tracing::info!(
-                "a run is over, but its blocking handler is not: the worker has one slot less until it returns"
+                "a task attempt has ended, but its blocking handler is still running; the worker has one fewer slot \
+                 until the handler returns"
             );
             self.0.slots.add_stuck(1);
         }

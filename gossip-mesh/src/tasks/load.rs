@@ -28,10 +28,13 @@ pub(super) struct Meter {
 impl Meter {
     pub(super) fn new(limit: u8) -> Result<Self> {
         if !(1..=100).contains(&limit) {
-            return Err(Error::invalid(format!("the limit of the load is a percentage from 1 to 100, not {limit}")));
+            return Err(Error::invalid(format!("the load limit must be a percentage from 1 to 100, not {limit}")));
         }
         let began = Instant::now();
-        let unknown = || Error::invalid("cannot read the processor load").hint("a limit needs /proc/stat of Linux");
+        let unknown = || {
+            Error::invalid("cannot read the processor load")
+                .hint("a load limit needs /proc/stat, which is only available on Linux")
+        };
         Ok(Self { began, times: times(began).ok_or_else(unknown)?, load: None })
     }
 

@@ -42,7 +42,7 @@ impl<P: Address> Queue<P> {
     pub fn close_pool(&self, pool: u64) {
         lock(&self.0.tasks).pools.remove(&pool);
         if let Err(error) = self.with(|tasks, node, now| tasks.close_pool(node, now, pool)) {
-            tracing::warn!("cannot withdraw the advert for tasks: {error}");
+            tracing::warn!("cannot withdraw this member's worker advertisement: {error}");
         }
     }
 

@@ -83,7 +83,7 @@ impl<P: Address> Queue<P> {
         if self.with(|tasks, _, _| tasks.has_room_for(skills)) {
             return Ok(());
         }
-        Err(Error::invalid(PoolError::TooManySkills).hint("stop another worker, or start a further member"))
+        Err(Error::invalid(PoolError::TooManySkills).hint("stop another worker, or start another member"))
     }
 
     /// Adds a part to the result of a run. Returns the length of all its parts.

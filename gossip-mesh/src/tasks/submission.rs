@@ -93,7 +93,7 @@ impl Submission {
     /// replicas.
     pub fn idempotency_key(mut self, key: impl AsRef<[u8]>) -> Self {
         if !(1..=MAX_KEY_LEN).contains(&key.as_ref().len()) {
-            return self.fail(Error::invalid(format!("`idempotency_key` must have 1 to {MAX_KEY_LEN} bytes")));
+            return self.fail(Error::invalid(format!("`idempotency_key` must be 1 to {MAX_KEY_LEN} bytes long")));
         }
         self.extras.set_idempotency_key(key.as_ref());
         self
@@ -159,7 +159,7 @@ impl Submission {
     pub fn check(&self) -> Result<()> {
         self.task.as_ref().map_err(Error::clone)?;
         if self.is_once && self.retries.is_some_and(|retries| retries > 0) {
-            return Err(Error::invalid("a task that starts once has no retries"));
+            return Err(Error::invalid("a task that starts at most once cannot have retries"));
         }
         self.needs.check().map_err(Error::invalid)
     }

@@ -18,7 +18,7 @@ impl<P: Address> Mesh<P> {
     ///
     /// # Errors
     /// Returns the same errors as [`Mesh::submit_task`]. Also fails if the requirements exceed a limit.
-    #[deprecated(note = "use `enqueue`, which takes all options")]
+    #[deprecated(note = "use `enqueue`, which supports all options")]
     pub async fn submit_with(&self, task: Task, needs: &Needs) -> Result<Submitted<P>> {
         let mut extras = Extras::default();
         extras.set_needs(needs).map_err(Error::invalid)?;

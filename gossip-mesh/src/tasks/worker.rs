@@ -86,7 +86,7 @@ impl Job {
     /// Returns an error if the run has ended. Exceeding the result size limit fails the run.
     pub fn part(&self, part: impl AsRef<[u8]>) -> Result<()> {
         let run_ended_error =
-            || Error::invalid(format!("this run of {} is over: it was stopped, or its result is too long", self.id));
+            || Error::invalid(format!("this run of {} has ended: it was stopped, or its result is too long", self.id));
         (self.part)(part.as_ref()).then_some(()).ok_or_else(run_ended_error)
     }
 }
@@ -170,7 +170,7 @@ impl<P: Address> Mesh<P> {
         handler: impl Fn(Job) -> Result<T, BoxError> + Send + Sync + 'static,
     ) -> Result<Worker<P>> {
         let on_thread = move |job: Job| {
-            let _thread = job.lifetime.enter_thread().ok_or("the run is over")?;
+            let _thread = job.lifetime.enter_thread().ok_or("the run has already ended")?;
             handler(job)
         };
         self.start_worker(skill, slots, Handler::blocking(slots.into(), on_thread))
@@ -256,12 +256,12 @@ impl<P: Address> Runner<P> {
         drop(guard);
 
         if matches!(output, Err(Failure::NoRuntime)) {
-            tracing::warn!("a worker is removed, because its runtime has ended");
+            tracing::warn!("removing a worker because its runtime has shut down");
             return queue.stop_work(seat);
         }
         let output = output.map_err(|failure| failure.describe("worker"));
         if let Err(reason) = &output {
-            tracing::debug!("attempt {attempt} of the task {id} has failed: {reason}");
+            tracing::debug!("attempt {attempt} of the task {id} failed: {reason}");
         }
         queue.end_all(&[(run, output.as_deref().map_err(String::as_str))]).await;
     }

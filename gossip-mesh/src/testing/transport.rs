@@ -48,7 +48,7 @@ impl Simulated {
 
     fn launch(self, start: Start) -> Result<Mesh> {
         let Self { network, name, pause } = self;
-        let in_use = |_| Error::new(ErrorKind::AddressInUse, format!("the member {name} is running already"));
+        let in_use = |_| Error::new(ErrorKind::AddressInUse, format!("the member {name} is already running"));
         let socket = network.links.open(&name, pause).map_err(in_use)?;
         let addr = socket.addr();
 

@@ -63,7 +63,7 @@ impl<T: Value, P: Address> Topic<T, P> {
         let codec = self.codec;
         self.topic.subscribe().convert(move |message| {
             let Message { id, from, topic, payload } = message?;
-            let payload = codec.decode(payload, || format!("a message of {from} to \"{}\"", topic.escape_ascii()))?;
+            let payload = codec.decode(payload, || format!("a message from {from} to \"{}\"", topic.escape_ascii()))?;
             Ok(Message { id, from, topic, payload })
         })
     }

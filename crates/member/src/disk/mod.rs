@@ -127,7 +127,7 @@ pub(crate) struct WriteFailure {
 impl WriteFailure {
     /// Returns the failure for a write that began at `started_at` and has timed out.
     fn timed_out(started_at: Instant) -> Self {
-        let reason = format!("a write has not ended for {} s", journal::WRITE_TIMEOUT.as_secs());
+        let reason = format!("a write has been pending for {} s", journal::WRITE_TIMEOUT.as_secs());
         Self { reason, since: started_at }
     }
 

@@ -22,7 +22,8 @@ const OUTAGE_SYMPTOMS: &[Kind] = &[
     Kind::TaskCopies,
     Kind::TasksHeld,
 ];
-const RESOLVE_ACCESS_FIRST: &str = "resolve the problem with this agent's access first, because it can cause this one";
+const RESOLVE_ACCESS_FIRST: &str =
+    "resolve the problem with this agent's access first, because it may be the cause of this one";
 
 /// Reorders the problems without dropping any. `is_excluded` says whether access control keeps this member apart from
 /// some others.

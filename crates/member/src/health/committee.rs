@@ -35,8 +35,8 @@ pub(crate) fn lost<P: Peer>(
     let message =
         format!("the committee cannot decide, and needs a restore: the logs of {} are lost", names(node, &gone));
     let next = if gone.len() < seats.len() {
-        "run `gossip snapshot save FILE` at a remaining seat, then `gossip snapshot restore FILE`; \
-         docs/backup.md has the steps"
+        "run `gossip snapshot save FILE` on a remaining seat, then `gossip snapshot restore FILE`; docs/backup.md \
+         has the steps"
     } else {
         "no seat has the agreed keys: recover them from a copy of a seat's committee.log, or run \
          `gossip snapshot restore FILE` with an earlier snapshot; \
@@ -71,12 +71,13 @@ pub(crate) fn seats<P: Peer>(
     missing.dedup();
     if !missing.is_empty() {
         let spare = count(committee.spare(node).unwrap_or(0), "more seat", "more seats");
-        let message = format!("the committee lacks {}; {spare} may fail", names(node, &missing));
+        let message =
+            format!("the committee lacks {}; {spare} may fail before it becomes read-only", names(node, &missing));
         let next = if matches!(desired, Desired::Size(_)) {
-            "start the missing members, or wait until a spare member has taken the seat"
+            "start the missing members, or wait until a spare member has taken over the seat"
         } else {
-            "start the missing members; `gossip committee --size N` lets spare members take their seats, \
-             and `gossip committee NAME NAME NAME` names fixed seats"
+            "start the missing members; `gossip committee --size N` lets spare members take over their seats, and \
+             `gossip committee NAME NAME NAME` assigns fixed seats"
         };
         return warning(message, next).map(|problem| problem.with_extent(missing.len()));
     }
@@ -85,7 +86,7 @@ pub(crate) fn seats<P: Peer>(
         .retain(|id| *id != node.identity().id && (committee.has_lost_vote(*id) || committee.has_failing_disk(*id)));
     if !unable_to_vote.is_empty() {
         let message = format!("the committee lacks the vote of {}", names(node, &unable_to_vote));
-        let next = "`gossip status` there names the cause: a failing disk, or a lost log";
+        let next = "run `gossip status` on the affected members to see the cause: a failing disk or a lost log";
         return warning(message, next).map(|problem| problem.with_extent(unable_to_vote.len()));
     }
     if !committee.has_vote() {
@@ -94,13 +95,13 @@ pub(crate) fn seats<P: Peer>(
 
     let taken = committee.wanted().iter().filter(|id| seats.contains(id)).count();
     if taken < desired.size() {
-        let message = format!("the committee has {taken} of {} wanted seats", desired.size());
+        let message = format!("the committee has {taken} of {} requested seats", desired.size());
         return warning(message, "start more members, or choose a smaller committee with `gossip committee`");
     }
     if is_as_declared(node, &desired, declared?) {
         return None;
     }
-    let message = "the committee differs from the one that the configuration declares";
+    let message = "the committee differs from the one declared in the configuration";
     warning(message.into(), "change the committee with `gossip committee`, or correct the declaration")
 }
 
@@ -109,8 +110,10 @@ fn unfounded<P: Peer>(node: &Node<P>, declared: &Declared, silent_contact: Optio
         Problem::warning(Kind::CommitteeSeats, None, format!("the declared committee is not founded: {reason}"), next)
     };
     if node.has_refused_keys() {
-        let message = "this agent knows no committee, and founds none, because it has refused keys";
-        let next = "make room for those keys; `gossip committee` at another member shows whether a committee exists";
+        let message = "this agent knows of no committee, and will not found one because it has refused keys from \
+                       other members";
+        let next =
+            "free up space for those keys; `gossip committee` on another member shows whether a committee exists";
         return Problem::warning(Kind::CommitteeSeats, None, message, next);
     }
     let members = node.members();
@@ -118,7 +121,7 @@ fn unfounded<P: Peer>(node: &Node<P>, declared: &Declared, silent_contact: Optio
     if let Some(contact) = silent_contact.map(|name| format!("the contact {name}")).or(of_other) {
         return warning(
             format!("{contact} has not answered, and may know a committee"),
-            "start that contact; if the cluster is new, `gossip committee --size N` founds without it",
+            "start that contact; if the cluster is new, `gossip committee --size N` creates the committee without it",
         );
     }
 
@@ -149,19 +152,27 @@ pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
     let (kind, message, next) = match trouble {
         Trouble::NoMajority { .. } => (
             Kind::CommitteeReadOnly,
-            "the committee cannot decide: this agent does not reach a majority of its members".into(),
-            "`gossip committee` shows who is missing; locks, votes and agreed keys wait until they are back. If they \
-             are gone permanently, `gossip snapshot restore` makes a new committee",
+            "the committee cannot decide: this agent cannot reach a majority of its members".into(),
+            "`gossip committee` shows who is missing; locks, votes and agreed keys are unavailable until a majority \
+             can vote again. If those members are gone permanently or have lost their logs, `gossip snapshot \
+             restore` creates a new committee; docs/backup.md has the steps, including those for when no seat has \
+             its log",
         ),
-        Trouble::LogDamaged { .. } => {
-            (Kind::CommitteeLog, text(), "check the disk; a majority of the other members gives this one a new seat")
-        }
-        Trouble::LogRefused { .. } => {
-            (Kind::CommitteeLog, text(), "free space on the disk of the data directory; the write is repeated")
-        }
-        Trouble::LogHung { .. } => {
-            (Kind::CommitteeLog, text(), "repair the disk of the data directory; this seat votes again once it answers")
-        }
+        Trouble::LogDamaged { .. } => (
+            Kind::CommitteeLog,
+            text(),
+            "check the disk; the other seats will give this member a new seat if they still have a majority",
+        ),
+        Trouble::LogRefused { .. } => (
+            Kind::CommitteeLog,
+            text(),
+            "free space on the disk that holds the data directory; the write is retried automatically",
+        ),
+        Trouble::LogHung { .. } => (
+            Kind::CommitteeLog,
+            text(),
+            "repair the disk that holds the data directory; this seat will vote again once the disk responds",
+        ),
         Trouble::OtherHistory { members, is_outvoted, .. } => {
             return forked_history(node, trouble, members, *is_outvoted);
         }
@@ -171,38 +182,40 @@ pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
         }
         Trouble::SeatBehind { member, .. } => (
             Kind::CommitteeSeats,
-            format!("the seat {} runs, but does not catch up and does not vote", names(node, &[*member])),
-            "`gossip status` there names the cause; a large state may still be on its way",
+            format!("the seat {} is running, but is not catching up and cannot vote", names(node, &[*member])),
+            "run `gossip status` on that member to see the cause; a large state transfer may still be in progress",
         ),
         Trouble::Restoring { member, .. } => (
             Kind::CommitteeStalled,
             format!("the committee waits for the restore of a snapshot at {}", names(node, &[*member])),
-            "that takes 10 s; if that agent has stopped, start it with its data directory, or repeat the restore",
+            "this takes 10 s; if that agent has stopped, start it with its data directory, or repeat the restore",
         ),
         Trouble::NoVote { .. } => (
             Kind::CommitteeVote,
             text(),
-            "a majority of the other members gives it a seat; with --byzantine this agent needs --identity",
+            "the other seats will give it a seat if they still have a majority; if too many seats have lost their \
+             logs, follow the recovery steps in docs/backup.md; with --byzantine, this agent needs --identity",
         ),
         Trouble::SecondCommittee { members, .. } => (
             Kind::SecondCommittee,
             format!("there is a second committee, so a lock can have two holders: {}", names(node, members)),
-            "stop the members of one of them, and delete their committee.log; docs/committee.md has the steps",
+            "stop the members of one of the two committees and delete their committee.log; docs/committee.md has the steps",
         ),
         Trouble::Founding { waits_for, .. } => (
             Kind::CommitteeFounding,
-            format!("the new committee waits for the consent of {}", names(node, waits_for)),
+            format!("the new committee is waiting for the consent of {}", names(node, waits_for)),
             "start these members, or upgrade them; `gossip members` shows whether they are alive",
         ),
         Trouble::Liar { member, .. } => (
             Kind::Liar,
-            format!("{} has signed votes that exclude each other", names(node, &[*member])),
-            "take its seat away: `gossip committee NAME NAME ...` without it",
+            format!("{} has signed conflicting votes", names(node, &[*member])),
+            "remove its seat by running `gossip committee NAME NAME ...` without it",
         ),
         Trouble::Outdated { member, .. } => (
             Kind::CommitteeStalled,
             format!(
-                "{} has version 0.1.1, and gets no decisions: the agreed keys exceed its limit",
+                "{} is running version 0.1.1 and cannot receive decisions, because the agreed keys exceed that \
+                 version's limit",
                 names(node, &[*member])
             ),
             "upgrade it; until then its locks, votes and agreed keys do not work",
@@ -210,7 +223,7 @@ pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
         _ => (
             Kind::CommitteeStalled,
             text(),
-            "run `gossip status` on its members; `gossip reachability` names the links that do not work",
+            "run `gossip status` on the committee's members; `gossip reachability` shows which links are failing",
         ),
     };
     Problem::warning(kind, Some(trouble.since()), message, next)
@@ -219,10 +232,12 @@ pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
 fn forked_history<P: Peer>(node: &Node<P>, trouble: &Trouble, members: &[NodeId], is_outvoted: bool) -> Problem {
     let effect = if is_outvoted { "so this agent has stopped answering" } else { "so this agent ignores them" };
     let message = format!(
-        "the committee's decisions here differ from those of {}, {effect}; seats were started from old copies",
+        "this agent's committee decisions differ from those of {}, {effect}; seats were started from old copies of \
+         their logs",
         names(node, members)
     );
-    let next = "run `gossip snapshot save FILE` where the keys are right, then `gossip snapshot restore FILE`";
+    let next = "run `gossip snapshot save FILE` on a member whose agreed keys are correct, then `gossip snapshot \
+                restore FILE`";
     Problem {
         is_failure: is_outvoted,
         ..Problem::warning(Kind::CommitteeHistory, Some(trouble.since()), message, next)

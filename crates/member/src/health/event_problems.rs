@@ -92,7 +92,7 @@ impl<P: Peer> EventProblems<P> {
             Problem::warning(
                 Kind::MessagesLost,
                 Some(gaps.since),
-                format!("messages were lost: subscribers here were told of {}", count(gaps.detail, "gap", "gaps")),
+                format!("messages were lost: local subscribers were notified of {}", count(gaps.detail, "gap", "gaps")),
                 "`gossip reachability` tests the links; a larger broadcast.history keeps messages for longer",
             )
         });

@@ -9,14 +9,15 @@ pub(super) fn problems<P: Peer>(node: &Node<P>) -> impl Iterator<Item = Problem>
     let (slow, left_behind): (Vec<Laggard>, Vec<Laggard>) = node.broadcasts().laggards().partition(|it| it.missed == 0);
     let names = |laggards: &[Laggard]| names(node, &laggards.iter().map(|it| it.id).collect::<Vec<NodeId>>());
     let next = if node.config().max_bytes_per_second > 0 && node.stats().pauses > 0 {
-        "raise max_bytes_per_second here, which has held packets back; or run `gossip status` there"
+        "raise max_bytes_per_second on this agent, because it has throttled packets; or run `gossip status` on those \
+         members"
     } else {
-        "run `gossip status` there, and check the programs that subscribe there and the rate of the link"
+        "run `gossip status` on those members, and check their subscribers and the bandwidth of the link"
     };
 
     let waiting = (!slow.is_empty()).then(|| {
-        let message = format!("messages of this agent wait for slow members or readers: {}", names(&slow));
-        let next = format!("they set the pace for all other receivers; {next}");
+        let message = format!("this agent's messages are waiting for slow members or readers: {}", names(&slow));
+        let next = format!("they slow down delivery to all other receivers; {next}");
         Problem::warning(Kind::SlowReceivers, None, message, next).with_extent(slow.len())
     });
     let lost = left_behind.iter().map(|it| it.missed).max().map(|missed| {
@@ -25,8 +26,9 @@ pub(super) fn problems<P: Peer>(node: &Node<P>) -> impl Iterator<Item = Problem>
     });
     let missed = node.broadcasts().missed_by_readers();
     let stuck = (missed > 0).then(|| {
-        let message = format!("a reader on this agent was too slow, and has missed {missed} messages");
-        Problem::warning(Kind::StuckReader, None, message, "check the programs that subscribe here").with_extent(missed)
+        let message = format!("a reader on this agent was too slow and has missed {missed} messages");
+        Problem::warning(Kind::StuckReader, None, message, "check the programs that subscribe through this agent")
+            .with_extent(missed)
     });
     [waiting, lost, stuck].into_iter().flatten()
 }

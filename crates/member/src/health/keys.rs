@@ -14,9 +14,9 @@ const KEYS_PER_DELETED_COUNTER: usize = 4;
 
 const RAISE_MEMORY: &str = "delete keys, or raise extra.memory on this member";
 const RAISE_MAX_ENTRIES: &str = "delete keys, or raise kv.max_entries in the configuration of every member";
-const FREE_COUNTERS: &str = "deleted counters keep their room until their writers have confirmed the deletion: start \
-    those that are down or run `gossip force-leave NAME`, and upgrade those of version 0.1.4 or older; counters with \
-    forgotten or retired writers stay for 30 days";
+const FREE_COUNTERS: &str = "deleted counters take up space until their writers have confirmed the deletion: start \
+                             any writers that are down or run `gossip force-leave NAME`, and upgrade any that run \
+                             version 0.1.4 or older; counters with forgotten or retired writers are kept for 30 days";
 
 /// Returns the number of keys that count towards `kv.max_entries`.
 fn used_keys<P: Peer>(node: &Node<P>) -> usize {
@@ -57,7 +57,7 @@ pub(super) fn deleted_counter_limit<P: Peer>(node: &Node<P>) -> Limit {
 pub(crate) fn byte_limit<P: Peer>(node: &Node<P>) -> Option<Limit> {
     node.memory_of_keys().map(|(used, share)| {
         Limit::new("key_bytes", "bytes of the key-value store", (used, share / 16 * WRITABLE_SIXTEENTHS))
-            .with_effect("own writes are refused, and keys of other members soon after")
+            .with_effect("local writes are refused, and soon afterwards so are keys from other members")
             .with_way_back(advice(node, RAISE_MEMORY))
             .with_failure(Kind::KeysFull)
     })
@@ -66,7 +66,7 @@ pub(crate) fn byte_limit<P: Peer>(node: &Node<P>) -> Option<Limit> {
 pub(super) fn full<P: Peer>(node: &Node<P>) -> Option<Problem> {
     let max = node.config().kv.max_entries;
     let (message, next) = if node.lacks_memory_for_keys() {
-        ("the key-value store has used up its share of the memory budget, and refuses keys".to_owned(), RAISE_MEMORY)
+        ("the key-value store has used up its share of the memory budget and refuses new keys".to_owned(), RAISE_MEMORY)
     } else if used_keys(node) >= max {
         (format!("the key-value store is full: it has {max} keys"), advice_on_full_store(node))
     } else {
@@ -82,13 +82,15 @@ pub(super) fn full<P: Peer>(node: &Node<P>) -> Option<Problem> {
 pub(super) fn partial_view<P: Peer>(node: &Node<P>) -> Option<Problem> {
     node.has_refused_keys().then(|| {
         let next = if full(node).is_some() {
-            "make room in its key-value store; until then, read keys and save backups at another member"
+            "free up space in its key-value store; until then, read keys and save backups on another member"
         } else if node.memory_of_keys().is_some() {
-            "if this lasts, raise extra.memory, and give this member the same limits under [kv] as the others"
+            "if this persists, raise extra.memory, and give this member the same limits under [kv] as the others"
         } else {
-            "if this lasts, give this member the same kv.max_entries, kv.max_value and kv.max_writers as the others"
+            "if this persists, give this member the same kv.max_entries, kv.max_value and kv.max_writers as the \
+             others"
         };
-        let message = "this agent has refused keys of other members, so a key that it lacks may exist";
+        let message =
+            "this agent has refused keys from other members, so a key that is missing here may exist elsewhere";
         Problem::warning(Kind::PartialView, None, message, next)
     })
 }

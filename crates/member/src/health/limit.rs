@@ -29,7 +29,7 @@ impl Limit {
     pub fn new<N: TryInto<u64>>(name: &'static str, unit: &'static str, (used, max): (N, N)) -> Self {
         let used = used.try_into().unwrap_or(u64::MAX);
         let max = max.try_into().unwrap_or(u64::MAX);
-        Self { name, used, max, unit, effect: "more are refused", way_back: "use fewer", failure: None }
+        Self { name, used, max, unit, effect: "further requests are rejected", way_back: "reduce usage", failure: None }
     }
 
     /// Sets the consequence of reaching the limit.
@@ -60,7 +60,7 @@ impl Limit {
         let message = if used >= max {
             format!("the limit `{name}` is reached, with {used} of {max} {unit}: {effect}")
         } else {
-            format!("the limit `{name}` is {percent} % used, with {used} of {max} {unit}; at the limit {effect}")
+            format!("the limit `{name}` is {percent} % used, with {used} of {max} {unit}; at the limit, {effect}")
         };
         let warning = Problem::warning(Kind::Limit, None, message, way_back).with_extent(percent);
         let is_implied = others.iter().any(|other| Some(other.kind) == failure);

@@ -146,21 +146,22 @@ impl Problem {
 }
 
 pub(crate) fn joining(awaited: Awaited, since: Instant) -> Problem {
-    let message = format!("this agent is not ready: it waits for {awaited}");
-    Problem::warning(Kind::Joining, Some(since), message, "`gossip status --ready` waits for that")
+    let message = format!("this agent is not ready: it is waiting for {awaited}");
+    Problem::warning(Kind::Joining, Some(since), message, "`gossip status --ready` blocks until the agent is ready")
 }
 
 /// Omits the reason, because it may quote the configuration and anyone can see problems through the read-only port.
 fn refused_reload(since: Instant) -> Problem {
-    let message = "the last reload was refused: this agent runs with its former settings, and may not start again";
-    Problem::warning(Kind::Reload, Some(since), message, "`gossip reload` repeats the error: correct it, and reload")
+    let message =
+        "the last reload was refused: this agent is still using its previous settings, and may fail to restart";
+    Problem::warning(Kind::Reload, Some(since), message, "`gossip reload` shows the error; fix it and reload again")
 }
 
 fn unencrypted(since: Instant) -> Problem {
-    let message = "this data directory was used in an encrypted cluster, but this agent has no key: \
-                   anybody who reaches its port can read and change its data";
-    let next = "restart it with its invite or keyring, and --sealed-only; to do without encryption, \
-                remove the file `encrypted` from the data directory, and run `gossip reload`";
+    let message = "this data directory was used in an encrypted cluster, but this agent has no key: anyone who can \
+                   reach its port can read and change its data";
+    let next = "restart it with its invite or keyring, and --sealed-only; to run without encryption, remove the file \
+                `encrypted` from the data directory, and run `gossip reload`";
     Problem::warning(Kind::Unencrypted, Some(since), message, next)
 }
 
@@ -169,15 +170,15 @@ fn unencrypted(since: Instant) -> Problem {
 fn key_rotation<P: Peer>(node: &Node<P>) -> Option<Problem> {
     let keyring = node.keyring().filter(|keyring| keyring.ids().count() > 1)?;
     let message = if keyring.takes_unsealed() {
-        "the keyring has the line `unsealed`, so this agent accepts packets from anybody"
+        "the keyring has the line `unsealed`, so this agent accepts packets from anyone"
     } else {
         "a key rotation is not finished: this agent accepts more than one key"
     };
-    Some(Problem::warning(Kind::KeyRotation, None, message, "`gossip keyring` names the next step"))
+    Some(Problem::warning(Kind::KeyRotation, None, message, "`gossip keyring` shows the next step"))
 }
 
 pub(crate) fn draining() -> Problem {
-    Problem::warning(Kind::Draining, None, "this agent hands its work over, and then stops", "use another member")
+    Problem::warning(Kind::Draining, None, "this agent is handing over its work before it stops", "use another member")
 }
 
 pub(crate) fn stopped() -> Problem {
@@ -191,9 +192,11 @@ pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool, obstacle: Opti
     let is_keyring = matches!(reason, ContactFault::ForeignKey | ContactFault::Unreadable);
     let kind = if is_keyring { Kind::Keyring } else { Kind::Contact };
     let effect = match reason {
-        ContactFault::Gone => "the cluster may be split, and a restart may not find it",
+        ContactFault::Gone => {
+            "the cluster may be partitioned, and this agent may be unable to rejoin it after a restart"
+        }
         _ if *alone => "this agent has found no cluster",
-        _ => "this agent has joined through others",
+        _ => "this agent has joined through other contacts",
     };
     let message = format!("the contact {name}: {reason}; {effect}");
     let is_silent = matches!(reason, ContactFault::Silent | ContactFault::SilentSealed);
@@ -201,8 +204,8 @@ pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool, obstacle: Opti
         Some(obstacle) if is_silent => obstacle.to_owned(),
         None if is_silent && *alone => {
             format!(
-                "{}; if it is this machine's outer address, name that with --advertise; \
-                 a contact that has reached membership.max_members does not answer either",
+                "{}; if it is this machine's external address, specify it with --advertise; a contact that has \
+                 reached membership.max_members does not answer either",
                 reason.hint()
             )
         }
@@ -213,11 +216,11 @@ pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool, obstacle: Opti
 
 pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {
     let failure = disk.failure().map(|WriteFailure { reason, since }| {
-        let message = format!("the disk does not accept writes, so this agent refuses them: {reason}");
+        let message = format!("the disk does not accept writes, so this agent is rejecting them: {reason}");
         Problem::failure(Kind::Disk, Some(*since), message, disk_advice(reason))
     });
     let snapshot = disk.snapshot_failure().map(|WriteFailure { reason, since }| {
-        let message = format!("the disk does not accept a snapshot, so the journal grows: {reason}");
+        let message = format!("a snapshot cannot be written to disk, so the journal keeps growing: {reason}");
         Problem::warning(Kind::Snapshot, Some(*since), message, disk_advice(reason))
     });
     failure.into_iter().chain(snapshot)
@@ -226,8 +229,8 @@ pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {
 /// This is only a warning, because a member that restarts with its previous key can fetch the current one.
 fn unsaved_key(WriteFailure { reason, since }: &WriteFailure) -> Problem {
     let message = format!(
-        "the cluster key cannot be saved in the data directory, so a restart would forget the last access \
-         change: {reason}"
+        "the cluster key cannot be saved in the data directory, so a restart would lose the last access change: \
+         {reason}"
     );
     Problem::warning(Kind::Disk, Some(*since), message, disk_advice(reason))
 }
@@ -236,19 +239,20 @@ fn unsaved_key(WriteFailure { reason, since }: &WriteFailure) -> Problem {
 fn disk_advice(reason: &str) -> &'static str {
     // These are the numbers of EMFILE and ENFILE on Linux, macOS and the BSDs.
     if reason.contains("(os error 24)") || reason.contains("(os error 23)") {
-        "raise the limit of open files (`ulimit -n`, LimitNOFILE), or close clients of this agent"
+        "raise the limit on open files (`ulimit -n`, LimitNOFILE), or close some of this agent's client connections"
     } else if reason.contains("was removed or replaced") {
-        "move it back; if it is lost, run `gossip snapshot save FILE` while this agent has the keys, and restart the agent"
+        "move it back; if it is lost, run `gossip snapshot save FILE` while this agent still has the keys, and \
+         restart the agent"
     } else if ["Permission denied", "Operation not permitted", "Read-only file system"]
         .iter()
         .any(|it| reason.contains(it))
     {
         "let the agent's user write to the data directory and all its files; `gossip info` shows its path"
     } else if reason.contains("No space left on device") {
-        "free space on the disk of the data directory, or inodes if `df -i` shows none left; \
-         `gossip info` shows its path"
+        "free space on the disk that holds the data directory, or inodes if `df -i` shows none left; `gossip info` \
+         shows its path"
     } else {
-        "free space on the disk of the data directory, or repair it; `gossip info` shows its path"
+        "free space on the disk that holds the data directory, or repair the disk; `gossip info` shows its path"
     }
 }
 
@@ -257,23 +261,18 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
     let since = Some(trouble.since());
     if let gossip_tasks::Trouble::UnreachableWorker { worker, .. } = trouble {
         let message = format!("the worker {} is alive, but tasks do not reach it", names(node, &[*worker]));
-        return Problem::warning(
-            Kind::Worker,
-            since,
-            message,
-            "`gossip reachability` names the links that do not work",
-        );
+        return Problem::warning(Kind::Worker, since, message, "`gossip reachability` shows which links are failing");
     }
     if let gossip_tasks::Trouble::NoWorker { tasks, .. } = trouble {
         let message = "tasks are queued that no live worker can run";
-        let next = "`gossip tasks` says what they need: start such a worker, or cancel them";
+        let next = "`gossip tasks` shows what they need; start a matching worker, or cancel them";
         return Problem::warning(Kind::NoWorker, since, message, next).with_extent(*tasks);
     }
     if let gossip_tasks::Trouble::Dropped { results, tasks, .. } = trouble {
         let message = if *tasks == 0 {
-            "results were dropped early for lack of memory; their tasks keep their states and idempotency keys"
+            "results were dropped early to free memory; their tasks keep their states and idempotency keys"
         } else {
-            "ended tasks were forgotten early for lack of memory, with their idempotency keys"
+            "finished tasks were forgotten early to free memory, along with their idempotency keys"
         };
         let next = "raise tasks.max_bytes on all members, or store large results elsewhere";
         return Problem::warning(Kind::ResultsDropped, since, message, next).with_extent(results + tasks);
@@ -289,7 +288,7 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
         let message = "tasks are held, because a missing member may have started or ended them";
         return Problem::warning(Kind::TasksHeld, since, message, next).with_extent(*tasks);
     }
-    let message = "unfinished tasks have fewer copies than promised, and may be lost with this agent";
+    let message = "unfinished tasks have fewer copies than promised, and may be lost if this agent fails";
     Problem::warning(Kind::TaskCopies, since, message, next)
 }
 

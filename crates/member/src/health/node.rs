@@ -39,8 +39,8 @@ fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
             Problem::failure(
                 Kind::Isolated,
                 declared_down_at.max(),
-                format!("this agent hears none of the {} other members", down.len()),
-                "check its network; if the others have other addresses now, run `gossip join ADDR`",
+                format!("this agent cannot reach any other member ({} declared down)", down.len()),
+                "check its network; if the other members' addresses have changed, run `gossip join ADDR`",
             )
             .with_extent(down.len()),
         )
@@ -60,14 +60,13 @@ fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
 
 fn retirement<P: Peer>(node: &Node<P>, now: Instant) -> impl Iterator<Item = Problem> {
     let writers = node.writers();
-    let effect =
-        if writers.ledger_bytes > 0 { "; it reads too little from counters that have outgrown its limits" } else { "" };
+    let effect = if writers.ledger_bytes > 0 { "; it undercounts counters that exceed its limits" } else { "" };
     let waiting = writers.waits_for.map(|member| {
         Problem::warning(
             Kind::Retirement,
             None,
             format!(
-                "writers that are gone are not retired, because {} has version 0.1.3 or older{effect}",
+                "departed writers cannot be retired, because {} is running version 0.1.3 or older{effect}",
                 names(node, &[member])
             ),
             "upgrade it; if it is gone permanently, run `gossip force-leave NAME` and wait ten minutes",
@@ -77,8 +76,10 @@ fn retirement<P: Peer>(node: &Node<P>, now: Instant) -> impl Iterator<Item = Pro
         Problem::warning(
             Kind::Horizon,
             Some(at),
-            "this agent was away for more than 30 days, and has kept its data: deleted keys may be back, and counters too high",
-            "compare `gossip export` with an earlier one; start other agents that were away so long with an empty --data-dir",
+            "this agent was disconnected for more than 30 days and kept its data, so deleted keys may have \
+             reappeared and counters may be too high",
+            "compare the output of `gossip export` with an earlier export; start any other agents that were \
+             disconnected for that long with an empty --data-dir",
         )
     });
     waiting.into_iter().chain(horizon)
@@ -107,8 +108,9 @@ pub(crate) fn alone_after_restart<P: Peer>(node: &Node<P>) -> Option<Problem> {
         Problem::warning(
             Kind::Isolated,
             None,
-            "this agent has met none of the members that it knew before its restart, so its keys may be out of date",
-            "start them; if they have other addresses now, run `gossip join ADDR`",
+            "this agent has not reached any of the members that it knew before its restart, so its keys may be out \
+             of date",
+            "start them; if their addresses have changed, run `gossip join ADDR`",
         )
     })
 }
@@ -119,7 +121,11 @@ fn own_lag<P: Peer>(node: &Node<P>, now: Instant) -> Option<Problem> {
         Problem::warning(
             Kind::Lagging,
             Some(ago(now, lag.time)),
-            format!("this agent lacks {} for {} s", count(lag.writes as usize, "write", "writes"), lag.time.as_secs()),
+            format!(
+                "this agent has been missing {} for {} s",
+                count(lag.writes as usize, "write", "writes"),
+                lag.time.as_secs()
+            ),
             "`gossip diff NAME` shows what another member has; a new agent may still be copying the keys",
         )
         .with_extent(lag.writes),
@@ -132,12 +138,12 @@ fn lag_of_others<P: Peer>(node: &Node<P>, now: Instant) -> Option<Problem> {
     lags.sort_by_key(|(id, lag)| (Reverse(lag.time), *id));
     let longest = lags.first()?.1.time;
     let ids: Vec<NodeId> = lags.iter().map(|(id, _)| *id).collect();
-    let (who, first) = (count(ids.len(), "live member lacks", "live members lack"), names(node, &ids[..1]));
+    let (who, first) = (count(ids.len(), "live member is missing", "live members are missing"), names(node, &ids[..1]));
     Some(
         Problem::warning(
             Kind::OthersLagging,
             Some(ago(now, longest)),
-            format!("{who} writes, for up to {} s: {}", longest.as_secs(), names(node, &ids)),
+            format!("{who} writes (lagging by up to {} s): {}", longest.as_secs(), names(node, &ids)),
             format!("run `gossip status` on {first}, or `gossip diff {first}` here"),
         )
         .with_extent(ids.len()),
@@ -156,8 +162,8 @@ fn coverage<P: Peer>(node: &Node<P>) -> Option<Problem> {
     }
     let percent = 100 * coverage.have / coverage.asked;
     let message =
-        format!("recent messages reach only about {percent} % of the members, by {} spot checks", coverage.asked);
-    let next = "`gossip reachability` names the links that do not work";
+        format!("recent messages reach only about {percent} % of the members, based on {} spot checks", coverage.asked);
+    let next = "`gossip reachability` shows which links are failing";
     Some(Problem::warning(Kind::Coverage, None, message, next).with_extent(100 - percent))
 }
 
@@ -169,8 +175,9 @@ fn slow_paths(mut round_trips: Vec<Duration>, probe_timeout: Duration) -> Option
         Problem::warning(
             Kind::SlowPaths,
             None,
-            format!("crashes are detected later than configured, since round trips take {} ms", median.as_millis()),
-            "`gossip rtt` shows them; if that is normal here, use the preset `wan` or raise membership.probe_timeout",
+            format!("crashes are detected later than configured, because round trips take {} ms", median.as_millis()),
+            "`gossip rtt` shows the round-trip times; if they are normal for your network, use the preset `wan` or \
+             raise membership.probe_timeout",
         )
         .with_extent(median.as_millis()),
     )

@@ -39,10 +39,9 @@ impl Partition {
             return None;
         }
 
-        let message = format!(
-            "partition: {reachable} of {roster} members are reachable; the others are cut off, or have crashed"
-        );
-        let next = "run `gossip status` on a missing member; if it works, repair the network between the two";
+        let message =
+            format!("partition: {reachable} of {roster} members are reachable; the others are cut off or have crashed");
+        let next = "run `gossip status` on a missing member; if it is running, repair the network between the two";
         Some(
             Problem::warning(Kind::Partition, Some(since), message, next).with_extent(roster.saturating_sub(reachable)),
         )

@@ -7,18 +7,19 @@ use gossip_core::{Node, NodeId, Peer};
 use super::{Kind, Problem, count, names};
 
 pub(super) fn problems<P: Peer>(node: &Node<P>) -> Vec<Problem> {
-    const NO_RELAY: &str = "both ends need a member that they reach, with agent.relay_bytes_per_second above 0 and no \
-                            older version; `gossip reachability` names the links that do not work";
-    const SECOND: &str = "open the firewall, or add a second member that both sides reach";
+    const NO_RELAY: &str = "relaying requires a member that both ends can reach, that has \
+                            agent.relay_bytes_per_second above 0, and that is not running an older version; `gossip \
+                            reachability` shows which links are failing";
+    const SECOND: &str = "open the firewall, or add a second member that both sides can reach";
     let me = node.identity().id;
     let (mut problems, mut unreachable) = (Vec::new(), Vec::new());
     let mut behind: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
     for (id, route) in node.members().iter().filter_map(|member| Some((member.id, node.route(member.id)?))) {
         if id == me && route.is_unreachable {
-            let message = "others cannot reach this agent at its address, and it has found no relay";
+            let message = "other members cannot reach this agent at its address, and it has found no relay";
             problems.push(Problem::warning(Kind::NoRelay, None, message, NO_RELAY));
         } else if id == me && route.is_only_way {
-            let message = format!("{} is the only way to this agent", names(node, &route.relays));
+            let message = format!("{} is the only way to reach this agent", names(node, &route.relays));
             problems.push(Problem::warning(Kind::SingleRelay, None, message, SECOND));
         } else if route.is_unreachable {
             unreachable.push(id);
@@ -30,7 +31,7 @@ pub(super) fn problems<P: Peer>(node: &Node<P>) -> Vec<Problem> {
     }
     if !unreachable.is_empty() {
         let who = count(unreachable.len(), "live member is", "live members are");
-        let message = format!("{who} reached neither directly nor through a relay: {}", names(node, &unreachable));
+        let message = format!("{who} not reachable, either directly or through a relay: {}", names(node, &unreachable));
         problems.push(Problem::warning(Kind::NoRelay, None, message, NO_RELAY).with_extent(unreachable.len()));
     }
     problems.extend(behind.iter().map(|(relay, ids)| {
@@ -38,7 +39,7 @@ pub(super) fn problems<P: Peer>(node: &Node<P>) -> Vec<Problem> {
         Problem::warning(
             Kind::SingleRelay,
             None,
-            format!("{relay} is the only way to {who}: {}", names(node, ids)),
+            format!("{relay} is the only way to reach {who}: {}", names(node, ids)),
             SECOND,
         )
         .with_extent(ids.len())

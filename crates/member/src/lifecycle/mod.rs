@@ -61,7 +61,7 @@ pub enum Awaited {
 impl fmt::Display for Awaited {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Contact => "the answer of a contact",
+            Self::Contact => "a contact to answer",
             Self::Keys => "the cluster's members and keys",
             Self::Committee => "the committee's state",
             Self::Vote => "its vote in the committee",
@@ -119,7 +119,7 @@ impl fmt::Display for Owed {
             Self::Answers(answers) => count(answers, "answer to a request", "answers to requests"),
             Self::Letters(letters) => count(letters, "unread message", "unread messages"),
             Self::Tasks(tasks) => count(tasks, "task", "tasks"),
-            Self::Seat => "a seat of the committee".into(),
+            Self::Seat => "a committee seat".into(),
         })
     }
 }

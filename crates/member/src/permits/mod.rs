@@ -210,7 +210,7 @@ impl Permits {
             }
             KeyHolder::Vacant { .. } => return self.retry_at(cx.now + RETRY_DELAY, request),
             KeyHolder::Other(first) => {
-                let reason = format!("it has not started, because the task {first} has the same idempotency key");
+                let reason = format!("it was not started, because the task {first} has the same idempotency key");
                 return cx.tasks.refuse_start(cx.node, cx.now, id, &reason);
             }
         };

@@ -83,7 +83,7 @@ impl Queries {
             return false;
         }
         if self.waiting.len() >= self.limits.waiting {
-            self.refuse(node, now, &question, &Reply::Failed("too many queries wait for a handler".into()));
+            self.refuse(node, now, &question, &Reply::Failed("too many queries are waiting for a handler".into()));
             return false;
         }
         self.waiting.push_back(question);
@@ -171,7 +171,12 @@ impl Queries {
             Question { from, name, data: data.to_vec(), deadline, message: None, is_request: true, query: id };
         if self.news.len() >= MAX_EVENTS {
             self.count(Dropped::SlowReader);
-            return self.refuse(node, now, &question, &Reply::Failed("too many queries wait for a handler".into()));
+            return self.refuse(
+                node,
+                now,
+                &question,
+                &Reply::Failed("too many queries are waiting for a handler".into()),
+            );
         }
         self.news.push_back(News::Question(question));
     }

@@ -41,12 +41,12 @@ pub enum FileError {
 impl fmt::Display for FileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoSnapshot => f.write_str("it is no snapshot of `gossip snapshot save`"),
+            Self::NoSnapshot => f.write_str("it is not a snapshot created by `gossip snapshot save`"),
             Self::Format(format) => {
-                write!(f, "the snapshot has format {format}, and this version reads format {FORMAT}")
+                write!(f, "the snapshot has format {format}, but this version reads format {FORMAT}")
             }
             Self::Length { expected, found } => {
-                write!(f, "the snapshot is damaged: it has {found} bytes, and should have {expected}")
+                write!(f, "the snapshot is damaged: it has {found} bytes, but should have {expected}")
             }
             Self::Damaged => f.write_str("the snapshot is damaged: its content does not match its checksum"),
         }

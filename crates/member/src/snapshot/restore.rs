@@ -32,7 +32,7 @@ impl fmt::Display for RestoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotReady => f.write_str("this member has not joined its cluster, or is about to stop"),
-            Self::Limits => f.write_str("the agreed keys of the snapshot exceed a limit"),
+            Self::Limits => f.write_str("the agreed keys in the snapshot exceed a limit"),
             Self::Refused(refused) => refused.fmt(f),
         }
     }

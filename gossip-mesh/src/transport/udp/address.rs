@@ -16,7 +16,7 @@ pub const DEFAULT_PORT: u16 = gossip_udp::contact::DEFAULT_PORT;
 pub fn parse_address(text: &str, default_port: u16) -> Result<SocketAddr> {
     numeric(text, default_port).ok_or_else(|| {
         Error::invalid(format!("{text}: not an address"))
-            .hint("write IP or IP:PORT, such as 127.0.0.1:7946 or [::1]:7946")
+            .hint("use IP or IP:PORT, such as 127.0.0.1:7946 or [::1]:7946")
     })
 }
 

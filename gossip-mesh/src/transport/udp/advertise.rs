@@ -73,7 +73,7 @@ fn choose_by_route(bind: SocketAddr, given: Option<&str>, route: Option<Route>) 
             return Err(Error::invalid(format!(
                 "cannot advertise {text}: other members cannot send to an unspecified address"
             ))
-            .hint("write the address at which other members reach this one"));
+            .hint("specify the address at which other members can reach this one"));
         }
         return Ok(Advertised { addr: Some(addr), is_guessed: false });
     }

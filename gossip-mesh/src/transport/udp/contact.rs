@@ -26,7 +26,7 @@ impl Contact {
     /// Returns an error if the text is not in either format. The error message starts with the text.
     pub fn parse(text: &str) -> Result<Self> {
         let parsed = contact::Contact::parse(text).map(Self).map_err(invalid);
-        let hint = "write each HOST or HOST:PORT as an item of its own, such as [\"a\", \"b:7946\"]";
+        let hint = "pass each HOST or HOST:PORT as a separate item, such as [\"a\", \"b:7946\"]";
         parsed.map_err(|error| if text.contains(',') { error.hint(hint) } else { error })
     }
 
