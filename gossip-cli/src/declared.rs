@@ -11,7 +11,8 @@ use crate::exit::Failure;
 use crate::profile;
 
 /// The warning for a committee of two seats.
-pub(crate) const TWO_SEATS: &str = "a committee of 2 stops when either member fails; 3 members tolerate one failure";
+pub(crate) const TWO_SEATS: &str =
+    "a committee of 2 becomes unavailable if either member fails; 3 members tolerate one failure";
 
 /// A number of seats, or the names of their members. No names mean that nothing is declared.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -24,7 +25,9 @@ pub(crate) enum DeclaredCommittee {
 impl DeclaredCommittee {
     pub(crate) fn check(&self) -> Result<(), Failure> {
         if self.get().is_some_and(|declared| !declared.is_valid()) {
-            return Err(Failure::input(format!("a committee has 1 to {MAX_SEATS} members, and no name twice")));
+            return Err(Failure::input(format!(
+                "a committee must have 1 to {MAX_SEATS} members, with no duplicate names"
+            )));
         }
         let Self::Names(names) = self else { return Ok(()) };
         names.iter().try_for_each(|name| profile::check_name(name))

@@ -20,13 +20,14 @@ pub(crate) async fn run(args: DemoArgs, socket: Option<PathBuf>, json: bool) -> 
         "gossip agent --name demo --bind 127.0.0.1:0 --http 127.0.0.1:0 --join {contact} --cluster {cluster} --log warn"
     );
     let Ok(Cli { command: Command::Agent(mut args), .. }) = Cli::try_parse_from(line.split(' ')) else {
-        return Err(Failure::failed("cannot start the agent of the demo"));
+        return Err(Failure::failed("cannot start the demo agent"));
     };
     // The environment may have the secrets of a real cluster.
     (args.keyring, args.ignores_invite) = (None, true);
     let option = socket.as_ref().map(|path| format!(" --socket {}", path.display())).unwrap_or_default();
     output::note(&format!(
-        "the cluster works until Ctrl-C: open the address below, or run `gossip top{option}` in another terminal"
+        "the cluster will keep running until you press Ctrl-C: open the address below, or \
+         run `gossip top{option}` in another terminal"
     ));
     let client = Client::new(socket::path(socket.clone()));
     tokio::select! {

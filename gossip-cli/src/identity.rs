@@ -19,15 +19,16 @@ const MAX_MEMBERS_FILE: u64 = 64 << 20;
 pub(crate) fn read(args: &AgentArgs) -> Result<Option<(KeyPair, Roster)>, Failure> {
     let Some(path) = &args.identity else {
         return match &args.members {
-            Some(_) => Err(Failure::input("--members needs --identity FILE")
-                .hint("members without a key pair are not told apart; `gossip keygen --identity FILE` creates one")),
+            Some(_) => Err(Failure::input("--members requires --identity FILE").hint(
+                "members without a key pair cannot be told apart; create one with `gossip keygen --identity FILE`",
+            )),
             None => Ok(None),
         };
     };
     let key = read_key_pair(path).map_err(failure)?;
     let roster = args.members.as_deref().map(read_roster).transpose()?.unwrap_or_default();
     if roster.takes_unsigned() {
-        tracing::warn!("the members file has the line `unsigned`, so members without a key pair are believed");
+        tracing::warn!("the members file contains the line `unsigned`, so members without a key pair are trusted");
     }
     Ok(Some((key, roster)))
 }

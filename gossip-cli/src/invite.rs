@@ -35,10 +35,13 @@ pub(crate) async fn run(args: InviteArgs, socket: Option<PathBuf>, json: bool) -
         gossip_api::current::Invite { needs_key_pair: given.needs_key_pair, ..exposed(invite)? }
     };
     if invite.contacts.iter().all(|contact| is_loopback(contact)) {
-        output::note("this invite works on this machine only, because its contacts are on the loopback device");
+        output::note("this invite works on this machine only, because its contacts are loopback addresses");
     }
     if invite.needs_key_pair {
-        output::note("a new member needs a key pair, too: `gossip keygen --identity FILE`, and `--identity FILE`");
+        output::note(
+            "a new member also needs a key pair: create one with `gossip keygen --identity \
+             FILE`, and pass it with `--identity FILE`",
+        );
     }
     close_output_to_others()?;
     if json { output::json(&invite) } else { output::line(&invite.invite) }
@@ -48,7 +51,9 @@ pub(crate) async fn run(args: InviteArgs, socket: Option<PathBuf>, json: bool) -
 async fn warn_of_members_behind(client: &Client) -> Result<(), Failure> {
     let keyring = client.call(&GetKeyring).await?;
     if keyring.lines.len() == 1 {
-        output::warn("this agent has only one key, so this invite changes nothing: reload it with the new key first");
+        output::warn(
+            "this agent has only one key, so this invite changes nothing; reload the agent with the new key first",
+        );
     }
     let lower_lines = keyring.lines.iter().skip(1);
     let behind: Vec<&str> = lower_lines.flat_map(|line| &line.members).map(String::as_str).collect();
@@ -89,7 +94,7 @@ pub(crate) fn new_key(beside: &Keyring) -> Result<Zeroizing<[u8; 32]>, Failure> 
 }
 
 fn keyring<'a>(keys: impl Iterator<Item = Option<&'a [u8; 32]>>) -> Result<Keyring, Failure> {
-    Keyring::from_keys(keys).map_err(|error| Failure::failed(format!("cannot make the invite's keyring: {error}")))
+    Keyring::from_keys(keys).map_err(|error| Failure::failed(format!("cannot create the invite's keyring: {error}")))
 }
 
 /// The shell creates the file of `gossip invite > FILE` for all users to read.
@@ -99,7 +104,7 @@ pub(crate) fn close_output_to_others() -> Result<(), Failure> {
         Ok(file) if FileType::from_raw_mode(file.st_mode).is_file() && file.st_mode & 0o077 != 0 => {
             fchmod(&output, Mode::RUSR | Mode::WUSR).map_err(|error| {
                 Failure::failed(format!(
-                    "other users may read the output file, and its mode cannot be changed: {error}"
+                    "the output file is accessible to other users, and its permissions cannot be changed: {error}"
                 ))
             })
         }

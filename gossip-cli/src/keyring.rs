@@ -16,5 +16,5 @@ pub(crate) fn generate(path: &Path, json: bool) -> Result<(), Failure> {
     if json {
         return output::json(&json!({ "file": shown, "key": id }));
     }
-    output::line(&format!("{shown} has the new key {id}"))
+    output::line(&format!("created {shown} with the new key {id}"))
 }

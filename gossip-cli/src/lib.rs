@@ -156,7 +156,7 @@ fn in_words(text: &str) -> Failure {
         said.filter(|line| !line.is_empty()).partition(|line| line.starts_with("tip: "));
     let tips: Vec<&str> = tips.into_iter().map(|tip| tip.trim_start_matches("tip: ")).collect();
     let failure = Failure::input(said.join(" "));
-    if tips.is_empty() { failure.hint("`gossip help COMMAND` shows the usage") } else { failure.hint(tips.join("; ")) }
+    if tips.is_empty() { failure.hint("run `gossip help COMMAND` for usage") } else { failure.hint(tips.join("; ")) }
 }
 
 #[cfg(test)]

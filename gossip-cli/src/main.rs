@@ -9,7 +9,7 @@ fn main() -> ExitCode {
 
 #[cfg(not(unix))]
 fn main() -> ExitCode {
-    eprintln!("error: gossip needs Linux or macOS");
-    eprintln!(" hint: on Windows run it in WSL; the libraries and gossip-demo work without WSL");
+    eprintln!("error: gossip requires Linux or macOS");
+    eprintln!(" hint: on Windows, run it in WSL; the libraries and gossip-demo work without WSL");
     ExitCode::FAILURE
 }

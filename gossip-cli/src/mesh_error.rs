@@ -21,12 +21,14 @@ pub(crate) fn failure(error: Error) -> Failure {
 /// The library knows no flags, so its hints are less exact than these.
 fn hint_with_flags(cause: Cause) -> Option<&'static str> {
     match cause {
-        Cause::DirectoryInUse => Some("stop it, or give each agent its own folder with --data-dir"),
-        Cause::OtherName => Some("leave --name out, or give each member its own folder"),
-        Cause::NoKeyring => Some("`gossip invite --new HOST` begins a cluster with a key; `--join` enters one without"),
-        Cause::NoKeyPair => Some("give the agent a key pair by --identity FILE"),
-        Cause::KeyPairFile => Some("`gossip keygen --identity FILE` creates the key pair of a member"),
-        Cause::ForeignPass => Some("`gossip admit --cluster LABEL FILE ID` makes a new one"),
+        Cause::DirectoryInUse => Some("stop the other agent, or give each agent its own directory with --data-dir"),
+        Cause::OtherName => Some("omit --name, or give each member its own data directory"),
+        Cause::NoKeyring => Some(
+            "use `gossip invite --new HOST` to create an encrypted cluster, or `--join` to join an unencrypted one",
+        ),
+        Cause::NoKeyPair => Some("give the agent a key pair with --identity FILE"),
+        Cause::KeyPairFile => Some("run `gossip keygen --identity FILE` to create a key pair for a member"),
+        Cause::ForeignPass => Some("run `gossip admit --cluster LABEL FILE ID` to issue a new one"),
         _ => None,
     }
 }

@@ -22,7 +22,7 @@ pub(crate) fn parse_tags(list: &[String]) -> Result<BTreeMap<String, String>, Fa
     for tag in list {
         let (key, value) = parse_tag(tag)?;
         if tags.insert(key.clone(), value).is_some() {
-            return Err(Failure::input(format!("the tag `{key}` is given twice")));
+            return Err(Failure::input(format!("the tag `{key}` is specified more than once")));
         }
     }
     Ok(tags)
@@ -38,7 +38,8 @@ pub(crate) fn split_assignment(text: &str) -> Option<(&str, &str)> {
 pub(crate) fn parse_tag(tag: &str) -> Result<(String, String), Failure> {
     match split_assignment(tag) {
         Some((key, value)) if !key.is_empty() => Ok((key.to_string(), value.to_string())),
-        _ => Err(Failure::input(format!("`{tag}` is not a tag")).hint("write KEY=VALUE, such as --tag role=web")),
+        _ => Err(Failure::input(format!("`{tag}` is not a valid tag"))
+            .hint("use the form KEY=VALUE, such as --tag role=web")),
     }
 }
 

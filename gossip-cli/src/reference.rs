@@ -28,7 +28,7 @@ pub(crate) fn man(args: &ManArgs) -> Result<(), Failure> {
     for name in &args.command {
         command = command.find_subcommand(name).ok_or_else(|| {
             Failure::input(format!("unknown command `{}`", args.command.join(" ")))
-                .hint("`gossip help` lists the commands")
+                .hint("run `gossip help` to list the commands")
         })?;
     }
     output::bytes(&page(command)?)
@@ -48,7 +48,7 @@ fn write_all(command: &clap::Command, folder: &Path) -> Result<(), Failure> {
 fn page(command: &clap::Command) -> Result<Vec<u8>, Failure> {
     let mut text = Vec::new();
     let written = Man::new(command.clone().after_help(None)).manual("gossip").render(&mut text);
-    written.map_err(|error| Failure::failed(format!("cannot write the page: {error}")))?;
+    written.map_err(|error| Failure::failed(format!("cannot write the manual page: {error}")))?;
     let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     text.extend_from_slice(sections(&help::reflow(&after, 72)).as_bytes());
     Ok(text)

@@ -28,8 +28,12 @@ impl Kind {
 
     fn kept(self) -> &'static str {
         match self {
-            Self::Keyring => "a keyring is not replaced, since the cluster may need it; choose a new file name",
-            Self::Identity => "an identity is not replaced, since its member may need it; choose a new file name",
+            Self::Keyring => {
+                "an existing keyring is not replaced, because the cluster may still need it; choose a new file name"
+            }
+            Self::Identity => {
+                "an existing identity is not replaced, because its member may still need it; choose a new file name"
+            }
         }
     }
 }

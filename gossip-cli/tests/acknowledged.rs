@@ -125,6 +125,26 @@ fn waiting_for_a_majority_succeeds_with_a_warning_in_a_minority() {
 }
 
 #[test]
+fn waiting_for_a_majority_warns_if_members_without_a_store_make_up_the_majority() {
+    let site = Site::with_failure_detection();
+    let a = site.start("a", &[]);
+    let stores = ["b", "c"].map(|name| site.start(name, &["--join", a.addr()]));
+    let config = std::fs::read_to_string(site.path("gossip.toml")).unwrap();
+    site.file("gossip.toml", format!("{config}\n[kv]\nenabled = false\n"));
+    let _storeless = ["d", "e"].map(|name| site.start(name, &["--join", a.addr()]));
+    a.wait_for_alive(&["a", "b", "c", "d", "e"]);
+    let write = || a.run(&["set", "k", "v", "--wait", "all", "--timeout", "60s"]).ok().stderr;
+    assert_eq!(write(), "");
+
+    drop(stores);
+    for name in ["b", "c"] {
+        a.poll("the failure", |agent| agent.status_of(name).filter(|status| status == "down"));
+    }
+    let warning = write();
+    assert!(warning.contains("--wait N"), "{warning}");
+}
+
+#[test]
 fn waiting_for_a_majority_warns_before_the_agent_has_found_its_cluster() {
     let site = Site::new();
     let contact = site.start("a", &[]);

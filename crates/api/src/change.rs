@@ -125,7 +125,7 @@ impl<'de> Deserialize<'de> for Bytes {
                 let bytes = object[HEX].as_str().and_then(digits::read);
                 bytes.map(Self).ok_or_else(|| D::Error::custom("`value_hex` must be pairs of hexadecimal digits"))
             }
-            other => Err(D::Error::custom(format!("{other} is not text"))),
+            other => Err(D::Error::custom(format!("{other} is not a string"))),
         }
     }
 }
@@ -151,7 +151,7 @@ mod count {
             _ => None,
         };
         let number = number.ok_or_else(|| serde::de::Error::custom(format!("{value} is not a whole number")))?;
-        T::try_from(number).map_err(|_| serde::de::Error::custom(format!("{value} does not fit 64 bits")))
+        T::try_from(number).map_err(|_| serde::de::Error::custom(format!("{value} does not fit in 64 bits")))
     }
 }
 
@@ -179,7 +179,7 @@ pub struct Both {
 #[serde(untagged)]
 pub enum Stored {
     Text(String),
-    /// Typed values: usually one, or several if members used the key with different types at the same time.
+    /// Typed values: usually one, or several if members concurrently used the key with different types.
     Typed(Vec<Change>),
 }
 
@@ -209,7 +209,7 @@ impl Change {
     pub fn check(&self) -> Result<(), String> {
         match self {
             Self::Counter(amount) if amount.abs() > MAX_COUNT => {
-                Err(format!("the amount {amount} is too large: a member can count at most {MAX_COUNT} up or down"))
+                Err(format!("the amount {amount} is too large: a member can add or subtract at most {MAX_COUNT}"))
             }
             Self::Map(fields) => fields.values().flatten().try_for_each(Self::check),
             _ => Ok(()),

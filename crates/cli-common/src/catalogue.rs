@@ -32,7 +32,7 @@ fn texts(entries: Vec<entries::Entry>) -> Result<Vec<Entry>, Failure> {
     let text = |(key, stored)| match stored {
         Stored::Text(text) => Ok((key, text)),
         Stored::Typed(_) => {
-            Err(Failure::input(format!("the value of {key:?} is not text, but a catalogue can only have text")))
+            Err(Failure::input(format!("the value of {key:?} is not text; a catalogue can contain only text values")))
         }
     };
     entries.into_iter().map(text).collect()

@@ -15,16 +15,18 @@ const UNITS: [(&[&str], u64); 7] = [
     (&["w", "week", "weeks"], 604_800_000_000),
 ];
 
-const FORMS: &str = "ms, s, m or h, such as 500ms or 5s; 1.5s, 1h30m and 7d work, too";
+const FORMS: &str = "ms, s, m or h, such as 500ms or 5s; 1.5s, 1h30m and 7d are also valid";
 
 /// Parses a duration above 0.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    in_millis(text).filter(|time| !time.is_zero()).ok_or_else(|| format!("write a number above 0 and {FORMS}"))
+    in_millis(text)
+        .filter(|time| !time.is_zero())
+        .ok_or_else(|| format!("expected a number greater than 0 followed by {FORMS}"))
 }
 
 /// As [`parse`], but also accepts zero, with or without a unit.
 pub fn parse_or_zero(text: &str) -> Result<Duration, String> {
-    in_millis(text).ok_or_else(|| format!("write 0, or a number and {FORMS}"))
+    in_millis(text).ok_or_else(|| format!("expected 0, or a number followed by {FORMS}"))
 }
 
 /// Parses a duration and rounds it up to whole milliseconds, the unit used in requests.

@@ -197,7 +197,7 @@ impl Failure {
 
     /// Ends the command without an error message, because the reader of the output went away.
     pub fn reader_gone() -> Self {
-        Self::of_code(Code::Done, "nobody reads the output".into(), None)
+        Self::of_code(Code::Done, "standard output was closed".into(), None)
     }
 
     /// Adds a hint about what the user can do.

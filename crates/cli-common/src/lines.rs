@@ -118,7 +118,7 @@ impl<R: BufRead> Read for Wide<R> {
             return Ok(0);
         }
         let encoding = self.width * 8;
-        let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("the UTF-{encoding} text is damaged"));
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("the UTF-{encoding} text is corrupt"));
         Ok(self.character().ok_or_else(damaged)?.encode_utf8(buffer).len())
     }
 }

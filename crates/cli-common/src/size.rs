@@ -18,7 +18,7 @@ const PREFIXES: [(&str, u64); 9] = [
 /// Parses a size in bytes. `MB` and `M` are powers of 1000, `MiB` and `Mi` powers of 1024.
 pub fn parse(text: &str) -> Result<u64, String> {
     let bytes = text.parse::<u64>().ok().or_else(|| with_unit(text));
-    bytes.ok_or_else(|| "write a number of bytes, or a size such as 500kB, 64MB or 1.5GiB".to_owned())
+    bytes.ok_or_else(|| "expected a number of bytes, or a size such as 500kB, 64MB or 1.5GiB".to_owned())
 }
 
 /// Parses bytes per second: a size, which may end in `B/s`. `Mb/s` is refused, because it usually means bits.

@@ -23,11 +23,11 @@ fn is_binary(beginning: &[u8]) -> bool {
 
 fn hint_for_binary(bytes: &[u8]) -> &'static str {
     if bytes.starts_with(b"gossip-backup") {
-        "this is a snapshot: `gossip snapshot restore FILE` reads it"
+        "this is a snapshot: use `gossip snapshot restore FILE` to load it"
     } else if bytes.starts_with(&[0x1f, 0x8b]) {
-        "the file is compressed: unpack it with gunzip first"
+        "the file is compressed: decompress it with gunzip first"
     } else {
-        "save the file as UTF-8; from Windows-1252, for example: iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW"
+        "save the file as UTF-8; for example, to convert from Windows-1252: iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW"
     }
 }
 
@@ -46,7 +46,7 @@ pub fn decode(bytes: Vec<u8>, name: &str) -> Result<String, Failure> {
         _ => return utf8(bytes, name),
     };
     units.ok_or_else(|| {
-        Failure::input(format!("{name}: this looks like {encoding} text, but is damaged or cut short"))
+        Failure::input(format!("{name}: this looks like {encoding} text, but it is corrupt or was cut short"))
             .hint("save the file as UTF-8")
     })
 }
@@ -60,7 +60,7 @@ fn utf8(mut bytes: Vec<u8>, name: &str) -> Result<String, Failure> {
         let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
         let column = before.iter().rev().take_while(|byte| **byte != b'\n').count() + 1;
         let byte = rest.first().copied().unwrap_or_default();
-        Failure::input(format!("{name}: line {line}, column {column}: the byte 0x{byte:02x} is not UTF-8 text"))
+        Failure::input(format!("{name}: line {line}, column {column}: the byte 0x{byte:02x} is not valid UTF-8"))
             .hint(hint_for_binary(error.as_bytes()))
     })
 }

@@ -113,6 +113,6 @@ fn is_outdated(failure: &Failure) -> bool {
 }
 
 fn conflict() -> Failure {
-    Failure::changed("other commands keep changing the access")
-        .hint("see `gossip invites`, and try again when they have ended")
+    Failure::changed("the access list keeps being changed by concurrent commands")
+        .hint("check `gossip invites`, and try again once the other commands have finished")
 }

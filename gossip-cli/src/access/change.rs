@@ -64,21 +64,23 @@ async fn with_cards(client: &Client) -> Result<Present, Failure> {
 fn find_invite(present: &Present, admin: &Admin, named: &str, force: bool) -> Result<InviteId, Failure> {
     if let Ok(id) = named.parse() {
         if !present.view.invites().contains_key(&id) && !force {
-            return Err(Failure::input(format!("no member is known to have come by the invite {id}"))
-                .hint("compare the id with `gossip invites`; for an unused invite, give its file or add --force"));
+            return Err(Failure::input(format!("no member is known to have joined with the invite {id}")).hint(
+                "check the id against `gossip invites`; to revoke an unused invite, pass its file or add --force",
+            ));
         }
         return Ok(id);
     }
 
-    let hint = "give the invite's file, or its whole id from `gossip invites`; send the output to another file";
+    let hint =
+        "pass the invite file, or the full id shown by `gossip invites`; redirect the output to a different file";
     let invite = Invite::parse(named).or_else(|_| Invite::read(Path::new(named)));
     let Some(ticket) = invite.map_err(|error| failure(error).hint(hint))?.ticket else {
-        return Err(
-            Failure::input("this invite has no admin").hint("`gossip rotate --admin FILE` ends all such invites")
-        );
+        return Err(Failure::input("this invite has no admin")
+            .hint("run `gossip rotate --admin FILE` to invalidate all such invites"));
     };
     if !admin.has_signed(&ticket) {
-        return Err(Failure::input("another admin has made this invite").hint("check both files, and the agent"));
+        return Err(Failure::input("this invite was issued by another admin")
+            .hint("check that the invite file, the admin key file and the agent all belong to the same cluster"));
     }
     Ok(ticket.id())
 }
@@ -96,11 +98,10 @@ async fn find_member(client: &Client, present: &Present, named: &str) -> Result<
     }
     match &Vec::from_iter(ids)[..] {
         [id] => id.parse().map_err(Failure::failed),
-        [] => {
-            Err(Failure::failed(format!("no member {named:?} has access")).hint("`gossip invites` lists those that do"))
-        }
-        ids => Err(Failure::input(format!("several members are called {named:?}"))
-            .hint(format!("expel each by its id: {}", ids.join(", ")))),
+        [] => Err(Failure::failed(format!("no member named {named:?} has access"))
+            .hint("run `gossip invites` to list the members that have access")),
+        ids => Err(Failure::input(format!("several members are named {named:?}"))
+            .hint(format!("expel each of them by id: {}", ids.join(", ")))),
     }
 }
 
@@ -116,7 +117,7 @@ async fn run(
     if !before.access.without_card.is_empty() && !force {
         let names = before.access.without_card.join(", ");
         return Err(Failure::failed(format!("these live members have no invite of this admin: {names}"))
-            .hint("give them one first; --force shuts them out"));
+            .hint("give them an invite first, or use --force to lock them out"));
     }
     crate::invite::close_output_to_others()?;
 

@@ -49,9 +49,9 @@ impl Present {
 
     /// Reads the admin key. Call this only once, because the file may be a pipe.
     fn admin(&self, path: &Path) -> Result<Admin, Failure> {
-        let hint = "give the file that `gossip invite --new` or `--adopt` has created";
+        let hint = "pass the file created by `gossip invite --new` or `--adopt`";
         let text = secrets::read_secret(path, "admin", hint).map_err(failure)?;
-        let invalid = |_| Failure::input(format!("{} is no admin's key pair", path.display())).hint(hint);
+        let invalid = |_| Failure::input(format!("{} does not contain an admin key pair", path.display())).hint(hint);
         Ok(Admin::new(KeyPair::parse(&text).map_err(invalid)?, self.view.cluster()))
     }
 
@@ -108,8 +108,11 @@ fn with_note(invite: impl Into<Invite>) -> Invite {
 
 fn found(admin: &Path, cluster: &str, key: &[u8; 32]) -> Result<Invite, Failure> {
     if admin.exists() {
-        return Err(Failure::input(format!("{} exists, and each founding needs a new admin", admin.display()))
-            .hint("choose a new file name; for a further invite, leave out --new and --adopt"));
+        return Err(Failure::input(format!(
+            "{} already exists; bootstrapping a cluster requires a new admin key",
+            admin.display()
+        ))
+        .hint("choose a new file name, or omit --new and --adopt to create another invite"));
     }
     let line = secret::create(admin, secret::Kind::Identity, KeyPair::line)?;
     let key_pair = KeyPair::parse(&line).map_err(Failure::failed)?;
@@ -119,7 +122,8 @@ fn found(admin: &Path, cluster: &str, key: &[u8; 32]) -> Result<Invite, Failure>
 async fn adopt(admin: &Path, client: &Client) -> Result<Invite, Failure> {
     let present = Invite::parse(&client.call(&GetKeyInvite).await?.invite).map_err(failure)?;
     let [Some(key)] = present.keyring.expose().collect::<Vec<_>>()[..] else {
-        return Err(Failure::failed("the keyring has several lines").hint("finish that change: see `gossip keyring`"));
+        return Err(Failure::failed("the keyring contains more than one entry")
+            .hint("finish the current key change first; run `gossip keyring` to see the next step"));
     };
     let mut invite = found(admin, &present.cluster, key)?;
     invite.contacts.clone_from(&present.contacts);
@@ -141,7 +145,7 @@ pub(crate) async fn list(socket: Option<PathBuf>, json: bool) -> Result<(), Fail
     };
     output::table(&["INVITE", "STATE", "EXPIRES IN", "MEMBERS"], &[], &invites.iter().map(row).collect::<Vec<_>>())?;
     if !without_card.is_empty() {
-        output::warn(&format!("these members have shown no invite of this admin: {}", without_card.join(", ")));
+        output::warn(&format!("these members have presented no invite of this admin: {}", without_card.join(", ")));
     }
     Ok(())
 }

@@ -15,12 +15,12 @@ use crate::output;
 pub(super) fn effects(before: &Present, change: Change, outcome: &Outcome) {
     let Outcome { effects, after, .. } = outcome;
     if effects.closes_all && change != Change::RevokeAll {
-        output::warn("the member's invite is not known, so all invites are closed");
+        output::warn("the member's invite is not known, so all invites are being revoked");
     }
 
     let admitted: BTreeSet<&str> = after.admitted().map(|member| &*member.id).collect();
     for invite in before.access.invites.iter().filter(|invite| effects.closed.contains(&invite.id)) {
-        output::note(&format!("closing the invite {}", invite.id));
+        output::note(&format!("revoking invite {}", invite.id));
 
         let expelled = names(invite, |id| effects.expelled.contains(id));
         if !expelled.is_empty() {
@@ -29,16 +29,16 @@ pub(super) fn effects(before: &Present, change: Change, outcome: &Outcome) {
 
         let staying = names(invite, |id| admitted.contains(id));
         if !staying.is_empty() {
-            output::note(&format!("these came by it, and stay: {staying}"));
-            output::note("those without a data directory need the new invite before they restart");
+            output::note(&format!("these members joined with that invite and are allowed to stay: {staying}"));
+            output::note("any of them without a data directory will need the new invite before restarting");
         }
     }
 
     if !after.view.has_disk() {
-        output::warn("no member has a data directory: if all stop, this change is lost");
+        output::warn("no member has a data directory, so this change is lost if all members stop");
     }
     if effects.breaks_quorum {
-        output::warn("the committee loses its majority: docs/backup.md says how to restore it");
+        output::warn("this change leaves the committee without a majority; see docs/backup.md for how to restore it");
     }
 }
 
@@ -68,7 +68,8 @@ pub(super) async fn result(
         if !absent.is_empty() {
             let names = Vec::from_iter(absent).join(", ");
             output::note(&format!(
-                "these members get the key when they return with their data or an open invite: {names}"
+                "these members will receive the key when they rejoin with their data \
+                 directory or a valid invite: {names}"
             ));
         }
         invite.into_iter().try_for_each(output::line)?;
@@ -89,8 +90,8 @@ pub(super) async fn result(
         return Ok(());
     }
     let names = behind.join(", ");
-    Err(Failure::unacknowledged(format!("the key has changed, but these members do not use it yet: {names}"))
-        .hint("they ask for it by themselves; `gossip status` there says what is wrong"))
+    Err(Failure::unacknowledged(format!("the key has changed, but these members are not using it yet: {names}"))
+        .hint("they fetch the new key automatically; if they do not, run `gossip status` on each to find out why"))
 }
 
 /// The numbers of members with and without the new key, including the local agent.

@@ -9,8 +9,8 @@ use gossip_mesh::transport::Contact;
 use crate::exit::Failure;
 use crate::mesh_error::parse_address;
 
-const HINT: &str = "write IP or IP:PORT, such as 127.0.0.1:7946 or [::1]:7946; an interface or a full host name of this \
-                    machine can replace the IP";
+const HINT: &str = "use IP or IP:PORT, such as 127.0.0.1:7946 or [::1]:7946; instead of the IP, you can specify an \
+                    interface or a fully qualified host name of this machine";
 
 /// Validates the syntax of an optional address. Names are not resolved, because the file may be for another machine.
 pub(super) fn check(text: &str, flag: &str) -> Result<(), Failure> {
@@ -32,7 +32,7 @@ pub(super) fn resolve(text: &str, flag: &str, default_port: u16) -> Result<Socke
         found.extend((name, port).to_socket_addrs().map_err(unresolved)?.map(|address| address.ip()));
     }
     if found.is_empty() && may_be_interface(name) {
-        return Err(Failure::failed(format!("{flag} {text}: no interface of this name has an address yet"))
+        return Err(Failure::failed(format!("{flag} {text}: no interface with this name has an address yet"))
             .hint("start the agent again once `ip address` shows one"));
     }
     let Some(ip) = found.into_iter().min_by_key(|ip| (ip.is_loopback(), is_link_local(*ip), ip.is_ipv6())) else {

@@ -12,8 +12,9 @@ use crate::exit::Failure;
 /// An empty file in the data directory of an agent that encrypts.
 const MARK: &str = "encrypted";
 const UNRELATED_KEYRING: &str = "the new keyring shares no key with the previous one. If it belongs to another \
-    cluster, this member copies its data into that cluster unless their labels differ. To undo a mistake, stop the \
-    member and move its data directory away before you give it its own keyring or invite again";
+                                 cluster, this member will copy its data into that cluster unless the cluster labels \
+                                 differ. If this was a mistake, stop the member and move its data directory aside \
+                                 before you restore its original keyring or invite";
 
 /// The credentials that an agent had before a reload.
 pub(super) struct Credentials {
@@ -67,14 +68,16 @@ pub(super) fn check_data_dir(mesh: &Mesh, data_dir: Option<&Path>) {
 /// Warns of a new key that was added below the former one.
 pub(super) fn warn_of_new_key_below(former: &Keyring, new: &Keyring) {
     if former.ids().next() == new.ids().next() && has_further_key(new, former) {
-        tracing::warn!("the new key is not the first line of the keyring, so this agent still prefers the former line");
+        tracing::warn!(
+            "the new key is not the first line of the keyring, so this agent still prefers the previous entry"
+        );
     }
 }
 
 /// Warns of a key that has no effect, because a keyring file counts in place of the invite's keys.
 pub(super) fn warn_of_ignored_invite(file: &Keyring, invite: &Keyring) {
     if has_further_key(invite, file) {
-        tracing::warn!("the invite has a key that the file of --keyring lacks, and only that file counts");
+        tracing::warn!("the invite contains a key that is missing from the --keyring file, and only that file counts");
     }
 }
 
@@ -91,8 +94,8 @@ pub(super) async fn reload_invite(mesh: &Mesh, invite: Option<&Invite>) -> Resul
             return Ok(Some(Change::of_file("invite")));
         }
         None if present.is_some() => {
-            return Err(Failure::input("the invite has no admin, so a restart would cut this member off")
-                .hint("give it an invite of `gossip invite --admin FILE`"));
+            return Err(Failure::input("the invite has no admin, so this member would be locked out after a restart")
+                .hint("use an invite created with `gossip invite --admin FILE`"));
         }
         _ => {}
     }

@@ -16,8 +16,10 @@ pub(super) fn parse(text: &str, own: bool, me: NodeId) -> Result<(Scope, &str), 
     let Some(rest) = text.strip_prefix('@') else { return Ok((Scope::Shared, text)) };
     match rest.split_once('/') {
         Some((owner, key)) if !owner.is_empty() => Ok((Scope::Own(owner_named(owner)), key)),
-        _ => Err(Failure::input(format!("the key {text:?} begins with @, but does not name a member and its key"))
-            .hint("write @NAME/KEY; for your own keys, use --own KEY")),
+        _ => {
+            Err(Failure::input(format!("the key {text:?} begins with @, but does not specify both a member and a key"))
+                .hint("use the form @NAME/KEY; for your own keys, use --own KEY"))
+        }
     }
 }
 

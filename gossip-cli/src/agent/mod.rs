@@ -89,7 +89,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
         tracing::warn!("the agent is ready, but could not announce it: {}", failure.message);
     }
     if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
-        tracing::warn!("the agent is ready, but could not tell the service manager at NOTIFY_SOCKET: {error}");
+        tracing::warn!("the agent is ready, but could not notify the service manager at NOTIFY_SOCKET: {error}");
     }
 
     let mut is_orphan = false;
@@ -97,7 +97,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let outcome = loop {
         tokio::select! {
             () = &mut parent => {
-                tracing::info!("the parent process has ended: leaving the cluster");
+                tracing::info!("the parent process has exited: leaving the cluster");
                 is_orphan = true;
                 break Ok(());
             }
@@ -162,7 +162,7 @@ async fn stop(servers: Vec<api::Server>, reloader: Reloader, handlers: JoinHandl
     state.mesh.leave().await;
     // The task of the handlers ends soon after the node, at the latest at their time limit.
     if let Err(error) = handlers.await {
-        tracing::error!("the task that runs handlers failed: {error}");
+        tracing::error!("the handler dispatch task failed: {error}");
     }
     reloader.stop().await;
     for server in servers {
@@ -172,6 +172,6 @@ async fn stop(servers: Vec<api::Server>, reloader: Reloader, handlers: JoinHandl
 }
 
 fn bind_app_socket(path: &std::path::Path) -> Result<api::Listener, Failure> {
-    let hint = "--app-socket needs a short path of its own, in a folder that the agent may write to";
+    let hint = "--app-socket requires a separate, short path in a directory that the agent can write to";
     api::Listener::bind(path, SocketMode::Group).map_err(|failure| failure.hint(hint))
 }

@@ -77,7 +77,7 @@ fn take_old(lines: &mut HashMap<Vec<u8>, Line>, now: Instant) -> Vec<u8> {
         let last = line.last.trim_ascii_end();
         let (text, end) = match last.strip_suffix(b"}").filter(|_| last.starts_with(b"{")) {
             Some(json) => (json, format!(",\"left_out\":{left_out}}}\n")),
-            None => (last, format!(" ({left_out} more of these were left out)\n")),
+            None => (last, format!(" ({left_out} similar messages were suppressed)\n")),
         };
         counts.extend_from_slice(text);
         counts.extend_from_slice(end.as_bytes());
@@ -116,6 +116,6 @@ mod tests {
         }
         assert_eq!(take(10, "12:00:10 WARN other\n"), "12:00:10 WARN other\n");
         let counts = take(60, "12:01:00 WARN full\n");
-        assert_eq!(counts, "12:00:09 WARN full (7 more of these were left out)\n12:01:00 WARN full\n");
+        assert_eq!(counts, "12:00:09 WARN full (7 similar messages were suppressed)\n12:01:00 WARN full\n");
     }
 }

@@ -114,7 +114,7 @@ pub(crate) fn obstacles(file: &File, has_contacts: bool) -> Vec<(&'static str, S
         found.push(("agent.advertise", "other members cannot send to an unspecified address".into()));
     }
     if is_unspecified(&agent.bind) && agent.advertise.is_empty() && agent.join.is_empty() && !has_contacts {
-        found.push(("agent.bind", "an unspecified address needs `advertise`, a contact or an invite".into()));
+        found.push(("agent.bind", "an unspecified address requires `advertise`, a contact or an invite".into()));
     }
 
     if !agent.http_token_file.is_empty()

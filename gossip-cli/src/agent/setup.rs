@@ -38,13 +38,15 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<(Builder,
         let address = address::resolve(text, flag, 0)?;
         if address.ip().is_unspecified() {
             return Err(Failure::input(format!("{flag} {text}: other members cannot send to an unspecified address"))
-                .hint("write the address at which other members reach this one"));
+                .hint("specify the address at which other members can reach this member"));
         }
         builder = builder.advertise(address.to_string());
     } else if let Some(bind) = bind.filter(|bind| bind.ip().is_unspecified() && file.agent.join.is_empty()) {
         let flag = if args.bind.is_some() { "--bind" } else { "agent.bind" };
-        return Err(Failure::input(format!("{flag} {bind}: other members cannot reach an unspecified address"))
-            .hint("add --advertise IP[:PORT], or --join CONTACT to use the local address of the route to it"));
+        return Err(Failure::input(format!("{flag} {bind}: other members cannot reach an unspecified address")).hint(
+            "add --advertise IP[:PORT], or add --join CONTACT to advertise the local address that routes to that \
+             contact",
+        ));
     }
     let is_bound_to_all = bind.map_or(settings.invite.is_some(), |bind| bind.ip().is_unspecified());
     let followed = if is_bound_to_all { advertise } else { bind_text };
@@ -95,7 +97,7 @@ pub(super) fn refused(error: Error) -> Failure {
 pub(super) fn read_keyring(args: &AgentArgs, settings: &Settings) -> Result<Option<Keyring>, Failure> {
     if settings.invite.as_ref().is_some_and(|invite| invite.ticket.is_some()) {
         if args.keyring.is_some() {
-            tracing::warn!("--keyring has no effect, because the invite's admin decides on the key");
+            tracing::warn!("--keyring has no effect, because the key is managed by the invite's admin");
         }
         return Ok(None);
     }
@@ -110,12 +112,12 @@ pub(super) fn read_keyring(args: &AgentArgs, settings: &Settings) -> Result<Opti
     let open = keyring.as_ref().is_none_or(Keyring::takes_unsealed);
     if open && args.sealed_only {
         return Err(match &args.keyring {
-            Some(file) => Failure::input(format!("--sealed-only: {} has the line `unsealed`", file.display()))
-                .hint("remove that line once `gossip keyring` shows no member that needs it"),
-            None if keyring.is_some() => Failure::input("--sealed-only: the invite has the line `unsealed`")
-                .hint("get a new invite once the keyrings of the members no longer have that line"),
+            Some(file) => Failure::input(format!("--sealed-only: {} contains the line `unsealed`", file.display()))
+                .hint("remove that line once `gossip keyring` shows that no member needs it"),
+            None if keyring.is_some() => Failure::input("--sealed-only: the invite contains the line `unsealed`")
+                .hint("get a new invite after that line has been removed from the members' keyrings"),
             None => Failure::input("--sealed-only needs --keyring FILE")
-                .hint("or give --invite-file FILE; `gossip keygen FILE` creates a keyring"),
+                .hint("alternatively, pass --invite-file FILE; `gossip keygen FILE` creates a keyring"),
         });
     }
     Ok(keyring)
@@ -144,7 +146,7 @@ fn generated_name() -> String {
 pub(super) fn raise_limit_of_open_files() {
     const WANTED: u64 = 8192;
     if let Err(error) = crate::open_files::raise_limit(WANTED) {
-        tracing::warn!("cannot raise the limit of open files to {WANTED}: {error}");
+        tracing::warn!("cannot raise the limit on open files to {WANTED}: {error}");
     }
 }
 

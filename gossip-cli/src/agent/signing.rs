@@ -28,7 +28,9 @@ impl Signing {
                 left.push(Change::of_file("members"));
                 return;
             }
-            tracing::warn!("the members file does not accept this member, so others with that file put it out");
+            tracing::warn!(
+                "the members file does not allow this member, so members that use the same file will expel it"
+            );
         }
         mesh.set_roster(new.roster.clone());
         self.roster = new.roster;
@@ -42,7 +44,7 @@ fn accepts(roster: &Roster, key: &KeyPair) -> bool {
 
 fn describe(key: &KeyPair) -> String {
     match key.admitted_by() {
-        Some(signer) => format!("{} with a certificate by {signer}", key.id()),
+        Some(signer) => format!("{} with a certificate signed by {signer}", key.id()),
         None => key.id().to_string(),
     }
 }

@@ -347,7 +347,7 @@ pub(crate) struct PublishArgs {
 
 fn share(text: &str) -> Result<f64, String> {
     let share = text.parse::<f64>().ok().filter(|share| (0.0..=1.0).contains(share));
-    share.ok_or_else(|| "write a share between 0 and 1, such as 0.99".into())
+    share.ok_or_else(|| "expected a number between 0 and 1, such as 0.99".into())
 }
 
 #[derive(Args, Debug)]

@@ -219,5 +219,5 @@ fn share(text: &str) -> Result<Share, String> {
             (0.01..=1.0).contains(&share).then(|| Share::Percent((share * 100.0).round() as u8))
         }
     };
-    read().ok_or_else(|| "write a fraction such as 2/3, or a number from 0.01 to 1".into())
+    read().ok_or_else(|| "expected a fraction such as 2/3, or a number from 0.01 to 1".into())
 }

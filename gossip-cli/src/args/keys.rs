@@ -219,7 +219,7 @@ fn lifetime(text: &str) -> Result<Duration, String> {
 
 fn quorum(text: &str) -> Result<String, String> {
     let right = matches!(text, "all" | "majority") || text.parse::<u32>().is_ok_and(|count| count > 0);
-    if right { Ok(text.to_string()) } else { Err("write a number from 1, `all` or `majority`".into()) }
+    if right { Ok(text.to_string()) } else { Err("expected a positive integer, `all` or `majority`".into()) }
 }
 
 #[derive(Args, Debug)]

@@ -30,7 +30,7 @@ pub(crate) struct TopArgs {
 fn interval(text: &str) -> Result<Duration, String> {
     let interval = duration::parse(text)?;
     if interval < Duration::from_millis(100) || interval > Duration::from_secs(60) {
-        return Err(format!("{text} is not from 100ms to 1m"));
+        return Err(format!("{text} is not between 100ms and 1m"));
     }
     Ok(interval)
 }

@@ -70,9 +70,9 @@ fn tag(text: &str) -> Result<String, String> {
 /// Reads `80` or `80%`.
 pub(super) fn percent(text: &str, least: u8) -> Result<u8, String> {
     let number = text.strip_suffix('%').unwrap_or(text).parse().ok().filter(|number| (least..=100).contains(number));
-    number.ok_or_else(|| format!("it must be a whole percentage from {least} to 100"))
+    number.ok_or_else(|| format!("must be a whole percentage from {least} to 100"))
 }
 
 pub(super) fn score(text: &str) -> Result<f64, &'static str> {
-    text.parse().ok().filter(|score| (0.0..=1.0).contains(score)).ok_or("it must be a number from 0 to 1")
+    text.parse().ok().filter(|score| (0.0..=1.0).contains(score)).ok_or("must be a number from 0 to 1")
 }

@@ -117,7 +117,7 @@ pub(super) async fn contribute(client: &Client, args: ContributeArgs, json: bool
             // JSON has no such numbers, and a text would be a surprise.
             if number.is_some_and(|number| !number.is_finite()) {
                 return Err(Failure::input(format!("`{value}` is not a finite number"))
-                    .hint("with --text it is contributed as a text"));
+                    .hint("use --text to contribute it as a text value"));
             }
             let value = number.map_or(Contribution::Text(value), Contribution::Number);
             client.call(&Contribute { name: args.name, value }).await?
@@ -132,7 +132,9 @@ fn print(function: &Function, whole: &Aggregate) -> Result<(), Failure> {
     for group in whole.summary().groups.as_deref().unwrap_or(std::slice::from_ref(whole)) {
         let lines = function.of(group).ok_or_else(|| {
             let name = whole.summary().name.as_deref().unwrap_or_default();
-            Failure::failed(format!("{name} has texts, which only count, distinct and top take"))
+            Failure::failed(format!(
+                "{name} contains texts rather than numbers, so only count, distinct and top are supported"
+            ))
         })?;
         let name =
             group.summary().group.as_ref().map(|name| if name.is_empty() { "-: ".into() } else { format!("{name}: ") });
@@ -162,7 +164,7 @@ fn quality(quality: &Quality, function: &Function) -> String {
     let Quality { covered, known, refused, oldest_ms, .. } = *quality;
     let error = function.error(quality);
     let error = if error > 0.0 { format!("within {} %", rounded(error * 100.0, 1)) } else { "exact".into() };
-    let refused = if refused > 0 { format!(", {refused} refused") } else { String::new() };
+    let refused = if refused > 0 { format!(", {refused} rejected") } else { String::new() };
     format!("{error}, {covered} of {known} members{refused}, oldest value {:.1} s", oldest_ms as f64 / 1000.0)
 }
 

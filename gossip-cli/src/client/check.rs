@@ -92,7 +92,7 @@ impl Applies {
         match self {
             Self::Reload => "on SIGHUP",
             Self::Restart => "needs a restart",
-            Self::Never => "never: the command line overrides it",
+            Self::Never => "never: overridden on the command line",
             Self::Start => "when an agent starts",
         }
     }

@@ -27,11 +27,11 @@ impl Deadline {
 /// The outcome of a command that has listened until its deadline. `missing` is the rest of `--count`.
 pub(super) fn end_of_listening(missing: Option<u64>) -> Result<(), Failure> {
     let Some(missing) = missing else { return Ok(()) };
-    Err(Failure::unacknowledged(format!("too few messages came in time: {missing} missing"))
-        .hint("run the command again, or raise --timeout"))
+    Err(Failure::unacknowledged(format!("too few messages arrived in time: {missing} missing"))
+        .hint("run the command again, or increase --timeout"))
 }
 
 /// The failure for an agent that has not even begun its answer by the deadline.
 pub(super) fn no_answer() -> Failure {
-    Failure::unacknowledged("the agent has not answered in time").hint("raise --timeout, or see its log")
+    Failure::unacknowledged("the agent has not answered in time").hint("increase --timeout, or check the agent's log")
 }

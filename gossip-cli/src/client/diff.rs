@@ -26,10 +26,11 @@ pub(super) async fn show(client: &Client, args: DiffArgs, json: bool) -> Result<
     let Diff { only_here: here, only_there: there, different, .. } = *answer;
     let least = if answer.complete { "" } else { "at least " };
     Err(Failure::differs(format!(
-        "{least}{} keys differ from {peer}: {here} only here, {there} only there, {different} in their last writes",
+        "{least}{} keys differ from {peer}: {here} only here, {there} only there, \
+         {different} with different latest writes",
         here + there + different
     ))
-    .hint("missing writes have been exchanged: run the command again to see what still differs"))
+    .hint("the missing writes have now been exchanged; run the command again to see what still differs"))
 }
 
 /// Returns a table row for each key that differs.

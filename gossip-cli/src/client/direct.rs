@@ -21,7 +21,7 @@ pub(super) async fn send(client: &Client, args: SendArgs, json: bool) -> Result<
         Some(text) => text.into_bytes(),
         None => file_or_stdin(client, &args.file, Kind::DirectMessage).await.map_err(|failure| match failure.hint {
             Some(_) => failure,
-            None => failure.hint("to send a text instead of a file, use --text TEXT"),
+            None => failure.hint("to send text instead of a file, use --text TEXT"),
         })?,
     });
     let answer = client.call(&SendMessage { to: args.node, data, data_hex }).await?;
@@ -100,8 +100,8 @@ fn ended(end: &QueryCounts, json: bool) -> Result<(), Failure> {
     if end.answered == 0 {
         let hint = match (end.no_handler, end.failed) {
             (0, 0) => "to wait longer, use --timeout",
-            (_, 0) => "start agents with --on-query NAME=CMD to make them answer",
-            _ => "the logs of the agents show why their handlers failed",
+            (_, 0) => "start the agents with --on-query NAME=CMD to register a handler for this query",
+            _ => "check the agents' logs to see why their handlers failed",
         };
         return Err(Failure::failed(format!("no answer: {counts}")).hint(hint));
     }

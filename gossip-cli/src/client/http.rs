@@ -29,7 +29,7 @@ const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
 
 /// The hint for an answer without its end.
 pub(super) const CUT_OFF: &str =
-    "the agent may have just stopped, or needed the connection for others: see `gossip status`";
+    "the agent may have just stopped, or closed the connection to serve other clients; check `gossip status`";
 
 /// Client of the agent at `socket`.
 #[derive(Clone)]
@@ -81,7 +81,7 @@ impl Client {
     pub(super) async fn with_timeout<T>(&self, answer: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         tokio::time::timeout(self.timeout, answer).await.map_err(|_| {
             Failure::failed(format!("the agent at {} does not answer", self.socket.display()))
-                .hint("see its log; if it hangs, end it with SIGKILL and start it again")
+                .hint("check its log; if it is hung, kill it with SIGKILL and restart it")
         })?
     }
 
@@ -130,7 +130,7 @@ impl Client {
             .header(HOST, "gossip")
             .header(CONTENT_TYPE, kind)
             .body(Full::new(body))
-            .map_err(|error| Failure::failed(format!("cannot ask the agent: {error}")))?;
+            .map_err(|error| Failure::failed(format!("cannot build the request to the agent: {error}")))?;
         let response = self.explain(sender.send_request(request).await).await?;
         if response.status() == StatusCode::OK && response.headers().contains_key(PHASE_HEADER) {
             output::warn("the agent has not joined yet, so the cluster may have more or newer keys");
@@ -142,9 +142,12 @@ impl Client {
         let socket = self.socket.display();
         match error.kind() {
             ErrorKind::NotFound | ErrorKind::ConnectionRefused => Failure::no_agent(format!("no agent at {socket}"))
-                .hint("start one with `gossip agent`, or name its socket with --socket or GOSSIP_SOCKET"),
+                .hint("start one with `gossip agent`, or specify its socket with --socket or GOSSIP_SOCKET"),
             ErrorKind::PermissionDenied => Failure::failed(format!("the agent at {socket} belongs to another user"))
-                .hint("run the command as that user, or in the socket's group if the agent has --app-socket or --socket-mode 660"),
+                .hint(
+                    "run the command as that user, or as a member of the socket's group if the \
+                     agent uses --app-socket or --socket-mode 660",
+                ),
             _ => Failure::failed(format!("cannot reach the agent at {socket}: {error}")),
         }
     }
@@ -157,11 +160,12 @@ impl Client {
         };
         let probe = UnixStream::connect(&self.socket).await;
         let hint = if probe.is_err_and(|error| self.unreachable(&error).code == Code::NoAgent) {
-            "it may have just stopped: `gossip info` shows whether it is running"
+            "it may have just stopped; run `gossip info` to check whether it is running"
         } else {
-            "its socket still accepts connections, so it may have too many clients: see its log"
+            "its socket still accepts connections, so it may have too many clients; check its log"
         };
-        Err(Failure::failed(format!("the agent at {} ended the connection: {error}", self.socket.display())).hint(hint))
+        Err(Failure::failed(format!("the agent at {} closed the connection: {error}", self.socket.display()))
+            .hint(hint))
     }
 }
 
@@ -212,12 +216,12 @@ async fn collect(body: Incoming) -> Result<Bytes, Failure> {
         if error.is::<LengthLimitError>() {
             return too_long();
         }
-        Failure::failed(format!("the agent's answer ended too early: {error}")).hint(CUT_OFF)
+        Failure::failed(format!("the agent's response ended too early: {error}")).hint(CUT_OFF)
     })
 }
 
 fn too_long() -> Failure {
-    Failure::failed(format!("the agent's answer is longer than {MAX_ANSWER} bytes"))
+    Failure::failed(format!("the agent's response is longer than {MAX_ANSWER} bytes"))
         .hint("check that the socket belongs to a gossip agent")
 }
 
@@ -263,8 +267,8 @@ pub(super) fn is_unknown_field(failure: &Failure, name: &str) -> bool {
 }
 
 pub(super) fn unreadable(what: &str) -> Failure {
-    Failure::failed(format!("cannot read the agent's answer: {what}"))
-        .hint("the agent and this command may have different versions")
+    Failure::failed(format!("cannot parse the agent's response: {what}"))
+        .hint("the agent and this command may be different versions")
 }
 
 /// Whether the agent has dropped a task's result. The error has no kind of its own, because released clients act on those.

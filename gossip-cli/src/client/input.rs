@@ -39,25 +39,27 @@ impl Kind {
         let config = client.call(&GetConfig).await?;
         let set = |table: &str, key: &str| config.number(table, key).unwrap_or(SHORT);
         let (what, max, source) = match self {
-            Self::Value => ("a value", set("kv", "max_value"), "is kv.max_value"),
+            Self::Value => ("a value", set("kv", "max_value"), "is set by kv.max_value"),
             Self::AgreedValue => ("an agreed value", SHORT, "is fixed"),
             Self::Proposal => ("a proposal", SHORT, "is fixed"),
             Self::Message => ("a message", set("broadcast", "bulk_bytes") / 2, "is half of broadcast.bulk_bytes"),
-            Self::DirectMessage => ("a direct message", set("direct", "max_payload"), "is direct.max_payload"),
-            Self::Query => ("a query", set("transport", "datagram_mtu"), "is a little below transport.datagram_mtu"),
+            Self::DirectMessage => ("a direct message", set("direct", "max_payload"), "is set by direct.max_payload"),
+            Self::Query => {
+                ("a query", set("transport", "datagram_mtu"), "is slightly less than transport.datagram_mtu")
+            }
             // An agent without this key is of 0.1.1.
             Self::Task => match config.number("tasks", "max_payload") {
-                Some(max) => ("a task's input", max, "is tasks.max_payload"),
+                Some(max) => ("a task's input", max, "is set by tasks.max_payload"),
                 None => ("a task's input", gossip_tasks::LARGE as u64, "is fixed"),
             },
-            Self::Result => ("a result", set("tasks", "max_payload"), "is tasks.max_payload"),
+            Self::Result => ("a result", set("tasks", "max_payload"), "is set by tasks.max_payload"),
             // The file may have more white space than the value that is stored.
             Self::Card => ("a card file", 4 * set("kv", "max_value"), "is four times kv.max_value"),
         };
         let has_budget = config.number("extra", "memory").is_some_and(|bytes| bytes > 0);
         let may_be_lower = has_budget && matches!(self, Self::Value | Self::Message | Self::DirectMessage | Self::Card);
         let budget = if may_be_lower { ", and extra.memory may lower it" } else { "" };
-        let hint = format!("store the data elsewhere, and pass its location; the limit {source}{budget}");
+        let hint = format!("store the data elsewhere and pass its location instead; the limit {source}{budget}");
         Ok(Limit { max, what, hint })
     }
 }

@@ -41,7 +41,7 @@ pub(super) async fn siblings(client: &Client, args: SiblingsArgs, json: bool) ->
         return output::json(&json!({ "key": key, "siblings": siblings }));
     }
     if siblings.is_empty() {
-        output::note(&format!("no siblings: a {} merges changes that members make at the same time", content.kind));
+        output::note(&format!("no siblings: a {} merges concurrent changes automatically", content.kind));
     }
     siblings.iter().try_for_each(|Sibling { value, value_hex, version }| {
         let value = digits::join(value.as_deref(), value_hex.as_deref());

@@ -36,7 +36,7 @@ pub(super) async fn publish(client: &Client, args: PublishArgs, json: bool) -> R
         return match result {
             Ok(()) if json => output::json(&json!({ "topic": args.topic, "published": published })),
             Ok(()) => output::line(&published.to_string()),
-            Err(failure) => Err(failure.suffixed(&format!("; {published} messages were published before"))),
+            Err(failure) => Err(failure.suffixed(&format!("; {published} messages were published before the error"))),
         };
     }
     let class = class(&args);
@@ -44,7 +44,7 @@ pub(super) async fn publish(client: &Client, args: PublishArgs, json: bool) -> R
         Some(text) => text.into_bytes(),
         None => file_or_stdin(client, &args.file, Kind::Message).await.map_err(|failure| match failure.hint {
             Some(_) => failure,
-            None => failure.hint("to publish a text instead of a file, use --text TEXT"),
+            None => failure.hint("to publish text instead of a file, use --text TEXT"),
         })?,
     });
     let (expires_ms, timeout_ms) = (args.expires.map(millis), args.timeout.map(millis));
@@ -118,7 +118,7 @@ async fn publish_batch(
                 rest = rest.get(answer.published..).unwrap_or_default();
             }
             Err(failure) if failure.code == Code::Busy => {
-                output::warn("the cluster has no room for more messages; waiting");
+                output::warn("the cluster cannot accept more messages right now; waiting");
             }
             Err(failure) if is_unknown_request(&failure) => {
                 return Err(failure.hint("the agent is too old for --each-line: upgrade it"));
@@ -138,15 +138,15 @@ fn covered(coverage: &Coverage, json: bool) -> Result<(), Failure> {
     let Coverage { reached, estimate, at_least, have, asked, members } = *coverage;
     let (estimate, at_least) = (100.0 * estimate, 100.0 * at_least);
     let found = format!(
-        "{have} of {asked} members asked have it; estimate for all {members} other members: {estimate:.1} %, at least \
-         {at_least:.1} % with 95 % confidence"
+        "{have} of {asked} members sampled have the message; estimated coverage of all {members} other members: \
+         {estimate:.1} %, at least {at_least:.1} % with 95 % confidence"
     );
     if reached {
         return if json { Ok(()) } else { output::line(&found) };
     }
     let message = format!("published, but the requested coverage was not confirmed before the timeout: {found}");
     Err(Failure::unacknowledged(message).hint(
-        "it goes on spreading; `gossip members` shows who is alive; with more than 1024 members, no share above 0.996 \
-         can be confirmed",
+        "it goes on propagating in the background; run `gossip members` to see who is alive; with more than 1024 \
+         members, coverage above 0.996 cannot be confirmed",
     ))
 }

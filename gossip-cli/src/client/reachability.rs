@@ -25,17 +25,18 @@ pub(super) async fn ask(client: &Client, args: &ReachabilityArgs, json: bool) ->
         output::table(&["TO", "THROUGH", "FROM"], &[], &routes(&answer))?;
     }
     let Reachability { asked, answered, working, .. } = *answer;
-    let each = if answer.sampled { "; each member tested 64 random others" } else { "" };
+    let each = if answer.sampled { "; each member tested 64 randomly chosen peers" } else { "" };
     let counts = format!("asked {asked}, answered {answered}, working links {working}{each}");
     if answer.reachable {
         return if json { Ok(()) } else { output::line(&format!("everybody is reachable: {counts}")) };
     }
     let hint = if !answer.down.is_empty() {
-        "`gossip members --why` shows why a member is down; if it will not come back, mark it as left with `gossip force-leave`"
+        "run `gossip members --why` to see why a member is down; if it will not come back, \
+         mark it as left with `gossip force-leave`"
     } else if !answer.broken.is_empty() && answer.broken.iter().all(|link| relay_of(&answer, link).is_some()) {
-        "relays carry the traffic meanwhile; look for a firewall or a wrong route between these members"
+        "traffic is being relayed in the meantime; check for a firewall or a routing problem between these members"
     } else if !answer.broken.is_empty() {
-        "look for a firewall or a wrong route between these members"
+        "check for a firewall or a routing problem between these members"
     } else {
         "if a member has just failed, `gossip members --why` will soon show it as down"
     };
@@ -65,7 +66,7 @@ fn problems(answer: &Reachability) -> Vec<Vec<String>> {
         let problem = match link.back {
             Some(true) => "one-way: nothing gets through in this direction, the other works",
             Some(false) => "nothing gets through in either direction",
-            None => "nothing gets through in this direction, the other was not tested",
+            None => "nothing gets through in this direction; the reverse direction was not tested",
         };
         let detour = relay_of(answer, link).map(|relay| format!("; {relay} relays")).unwrap_or_default();
         rows.push(row(&link.from, &link.to, &format!("{problem}{detour}")));
@@ -76,7 +77,7 @@ fn problems(answer: &Reachability) -> Vec<Vec<String>> {
     for (names, problem) in [
         (&answer.unheard, "unreachable: nobody hears it"),
         (&answer.down, "unreachable: it is held down"),
-        (&answer.silent, "did not report, although others hear it"),
+        (&answer.silent, "did not report, although other members can reach it"),
     ] {
         rows.extend(names.iter().map(|name| row(name, "*", problem)));
     }

@@ -76,7 +76,7 @@ impl Entries {
             }
             let line = tokio::time::timeout(RESPONSE_TIMEOUT, self.lines.line()).await.unwrap_or(Ok(None))?;
             let line = line.ok_or_else(|| {
-                Failure::failed("the agent's answer ended too early: the list is incomplete").hint(CUT_OFF)
+                Failure::failed("the agent's response ended too early: the list is incomplete").hint(CUT_OFF)
             })?;
             let read = |text| serde_json::from_slice::<Value>(text).map_err(|error| unreadable(&error.to_string()));
             match line {

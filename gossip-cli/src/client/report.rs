@@ -38,9 +38,13 @@ fn summary(report: &Report) -> Vec<String> {
         format!("  running      {}; starts: {}", span(running_ms), n("starts")),
         match n("problems") + troubled_ms {
             0 => "  problems     none".into(),
-            _ => format!("  problems     {} began; there was one for {}", n("problems"), span(troubled_ms)),
+            _ => format!("  problems     {} new; at least one was active for {}", n("problems"), span(troubled_ms)),
         },
-        format!("  members      {alive} alive; here {} suspected, {} declared down", n("suspicions"), n("verdicts")),
+        format!(
+            "  members      {alive} alive; this agent: {} suspected, {} declared down",
+            n("suspicions"),
+            n("verdicts")
+        ),
         format!("  traffic      sent {}B, received {}B", bytes("bytes_sent"), bytes("bytes_received")),
     ];
     let groups: [(&str, &[(&str, &str)]); 4] = [
@@ -60,7 +64,7 @@ fn summary(report: &Report) -> Vec<String> {
                 ("tasks_submitted", "submitted"),
                 ("tasks_done", "done"),
                 ("tasks_not_done", "not done"),
-                ("tasks_repeated", "tried again"),
+                ("tasks_repeated", "retried"),
                 ("tasks_started", "run here"),
             ],
         ),

@@ -63,13 +63,15 @@ impl Reservation {
     pub(super) async fn interruption(&mut self, task: &str, limit: Option<Duration>) -> String {
         let limit = limit.unwrap_or(Duration::MAX);
         match timeout(limit, self.orders.next()).await {
-            Ok(Ok(Some(Reply { typed: Order::Stop { .. }, .. }))) => "it was cancelled, or has ended elsewhere".into(),
+            Ok(Ok(Some(Reply { typed: Order::Stop { .. }, .. }))) => {
+                "it was cancelled or has ended on another member".into()
+            }
             Ok(_) => "the agent has stopped".into(),
             Err(_) => {
                 let why = format!("it took longer than {limit:?}");
                 let request = filled!(EndTask { task: task.into(), error: Some(why.clone()) });
                 if let Err(failure) = report(&self.client, &request).await {
-                    output::warn(&format!("cannot end the task {task} at its time limit: {}", failure.message));
+                    output::warn(&format!("cannot abort task {task} after its timeout: {}", failure.message));
                 }
                 why
             }
@@ -131,8 +133,10 @@ pub(super) async fn report<R: Request<Answer: Json>>(
         let failure = match client.try_call(request).await {
             Ok(Err(refusal)) if refusal.code == Code::Busy => refusal,
             Ok(Err(refusal)) if refusal.kind == Kind::NotFound && may_have_arrived => {
-                return Err(Failure::unacknowledged("the agent's answer was lost, and the task no longer runs here")
-                    .hint("the report has probably arrived: look at the state of the task"));
+                return Err(Failure::unacknowledged(
+                    "the agent's response was lost, and the task is no longer running here",
+                )
+                .hint("the report was probably received; check the task's state"));
             }
             Ok(answer) => return answer,
             Err(failure) if failure.code == Code::NoAgent => return Err(failure),
@@ -142,7 +146,7 @@ pub(super) async fn report<R: Request<Answer: Json>>(
             }
         };
         if Instant::now() >= deadline {
-            return Err(failure.hint("nothing is confirmed, so try again"));
+            return Err(failure.hint("the report was not confirmed; try again"));
         }
         sleep(REPORT_INTERVAL).await;
     }
@@ -153,8 +157,8 @@ pub(super) fn check_length(result: &[u8], max: usize) -> Result<(), Failure> {
     if result.len() <= max {
         return Ok(());
     }
-    Err(Failure::input(format!("the result has {} bytes, but the limit is {max}", result.len()))
-        .hint("the task is still yours: finish it with a shorter result, such as the location of the data"))
+    Err(Failure::input(format!("the result is {} bytes, but the limit is {max}", result.len()))
+        .hint("you still hold the task: finish it with a smaller result, such as the location of the data"))
 }
 
 /// The start of the id of the member that has submitted a task.
@@ -163,5 +167,5 @@ pub(super) fn origin(task: &str) -> &str {
 }
 
 pub(super) fn stopped() -> Failure {
-    Failure::no_agent("the agent has stopped").hint("nothing was taken: call again when it runs")
+    Failure::no_agent("the agent has stopped").hint("nothing was taken; try again once the agent is running")
 }

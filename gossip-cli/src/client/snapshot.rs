@@ -20,7 +20,8 @@ use crate::socket;
 /// Maximum length of a snapshot that an agent restores.
 const MAX_LEN: u64 = 2 << 30;
 const UNCONFIRMED: &str = "no majority of the committee confirmed the agreed keys, so later writes may be missing";
-const PARTIAL: &str = "the snapshot is partial: its agent had refused keys, so keys and the committee may be missing";
+const PARTIAL: &str =
+    "the snapshot is partial: the agent that saved it had refused keys, so some keys and the committee may be missing";
 
 pub(crate) async fn run(command: SnapshotCommand, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
     let client = || socket::find(socket).map(Client::new);
@@ -57,13 +58,13 @@ fn write(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     // A link is followed. A device or a pipe must not be replaced by a file.
     let target = file.canonicalize().unwrap_or_else(|_| file.into());
     if file.metadata().is_ok_and(|known| !known.is_file()) {
-        return Err(failure(&"it is no regular file").hint("name a file, or - for standard output"));
+        return Err(failure(&"it is not a regular file").hint("specify a regular file, or - for standard output"));
     }
     let mut beginning = Vec::new();
     let has_content =
         std::fs::File::open(file).and_then(|old| old.take(64).read_to_end(&mut beginning)).is_ok_and(|len| len > 0);
     if has_content && Snapshot::from_bytes(&beginning) == Err(FileError::NoSnapshot) {
-        return Err(failure(&"it exists, and is no snapshot").hint("name another file, or remove this one first"));
+        return Err(failure(&"it exists, and is no snapshot").hint("choose a different file, or remove this one first"));
     }
     gossip_store::atomic::write_among_others(&target, bytes).map_err(|error| failure(&error))
 }
@@ -73,9 +74,9 @@ fn read(file: &Path) -> Result<(Snapshot, Vec<u8>), Failure> {
     let bytes = input.read(MAX_LEN, "a snapshot", Snapshot::has_wrong_header)?;
     let snapshot = Snapshot::from_bytes(&bytes).map_err(|error| {
         let hint = match bytes[..] {
-            [b'{', ..] => "`gossip import` reads the JSON of `gossip export`",
-            [0x1f, 0x8b, ..] => "the file is compressed: unpack it with gunzip first",
-            _ => "use another copy, and copy snapshots as binary files",
+            [b'{', ..] => "use `gossip import` to load JSON written by `gossip export`",
+            [0x1f, 0x8b, ..] => "the file is compressed: decompress it with gunzip first",
+            _ => "try another copy, and make sure that snapshots are transferred in binary mode",
         };
         Failure::input(format!("{}: {error}", input.name)).hint(hint)
     })?;
@@ -86,7 +87,10 @@ async fn restore(client: &Client, file: &Path, seats: Vec<String>, json: bool) -
     let (snapshot, bytes) = read(file).map_err(|failure| failure.suffixed("; nothing was restored"))?;
     warn_of_gaps(&snapshot);
     if snapshot.committee.is_some() && !json {
-        output::note("restoring; this waits 10 s for the leases of a present committee, and Ctrl-C does not stop it");
+        output::note(
+            "restoring; this waits 10 s for the leases of any existing committee to \
+             expire, and Ctrl-C does not cancel it",
+        );
     }
     let saved_seats = snapshot.committee.as_ref().filter(|_| seats.is_empty()).map_or(0, |saved| saved.seats.len());
     drop(snapshot);
@@ -96,16 +100,17 @@ async fn restore(client: &Client, file: &Path, seats: Vec<String>, json: bool) -
         if !restored.missing_seats.is_empty() {
             let missing = printable(&restored.missing_seats.join(", "));
             output::warn(&format!(
-                "no seat yet for {missing}: start or upgrade each, or name others with `gossip committee NAME...`"
+                "no seat yet for {missing}: start or upgrade each of them, or choose other \
+                 members with `gossip committee NAME...`"
             ));
         }
         if restored.seats.len() + restored.missing_seats.len() < saved_seats {
             output::warn(&format!(
-                "the saved committee had {saved_seats} seats; `gossip committee NAME...` adds seats"
+                "the saved committee had {saved_seats} seats; run `gossip committee NAME...` to add seats"
             ));
         }
         if restored.expired_keys > 0 {
-            output::note(&format!("keys that have expired since the save: {}", restored.expired_keys));
+            output::note(&format!("keys that have expired since the snapshot was saved: {}", restored.expired_keys));
         }
         let seats = match &restored.seats[..] {
             [] => String::new(),
@@ -119,11 +124,7 @@ async fn restore(client: &Client, file: &Path, seats: Vec<String>, json: bool) -
 }
 
 fn of_old_agent(failure: Failure) -> Failure {
-    if is_unknown_request(&failure) {
-        failure.hint("the agent is too old for snapshots: use a newer one")
-    } else {
-        failure
-    }
+    if is_unknown_request(&failure) { failure.hint("the agent is too old for snapshots: upgrade it") } else { failure }
 }
 
 fn warn_of_gaps(snapshot: &Snapshot) {
@@ -157,7 +158,7 @@ fn show(snapshot: &Snapshot, len: usize, json: bool) -> Result<(), Failure> {
     let mark = if snapshot.is_partial { " (partial)" } else { "" };
     let mut rows = vec![
         ("saved", format!("{} by {}", utc(snapshot.unix_ms), snapshot.by)),
-        ("bytes", format!("{len}, with the right checksum")),
+        ("bytes", format!("{len}, checksum verified")),
         ("shared keys", format!("{}{mark}", snapshot.shared.len())),
     ];
     match committee {

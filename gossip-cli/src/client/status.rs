@@ -19,7 +19,7 @@ const APART: [&str; 5] = ["joining", "contact", "keyring", "isolated", "no_relay
 pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
     let answer = client.call(&GetStatus).await?;
     answer.show(json, |health| lines(health).iter().try_for_each(|line| output::line(&printable(line))))?;
-    if answer.healthy { Ok(()) } else { Err(Failure::failed("this agent does not work")) }
+    if answer.healthy { Ok(()) } else { Err(Failure::failed("this agent is unhealthy")) }
 }
 
 /// Whether the agent has refused keys, and still lacks them.
@@ -29,10 +29,14 @@ pub(super) async fn has_partial_view(client: &Client) -> bool {
 
 /// Whether the agent can reach fewer than half of the members, or none of the others. An agent that has just started
 /// does not know the cluster's size, so it counts as cut off while it is alone and not ready.
-pub(super) async fn is_cut_off(client: &Client) -> bool {
+///
+/// `live_stores` is the number of live members that have a store. The others must not make up the majority.
+pub(super) async fn is_cut_off(client: &Client, live_stores: Option<usize>) -> bool {
     let Ok(health) = client.call(&GetStatus).await else { return false };
     let is_alone = health.members.alive == 1 && has_problem(&health, Kind::Joining);
-    is_alone || has_problem(&health, Kind::Minority) || has_problem(&health, Kind::Isolated)
+    let members = &health.members;
+    let has_few_stores = live_stores.is_some_and(|stores| stores < members.down.min(members.alive + members.suspect));
+    is_alone || has_few_stores || has_problem(&health, Kind::Minority) || has_problem(&health, Kind::Isolated)
 }
 
 fn has_problem(health: &Health, kind: Kind) -> bool {
@@ -43,15 +47,15 @@ fn lines(health: &Health) -> Vec<String> {
     let Health { name, convergence, traffic, .. } = health;
     let verdict = match health.status {
         Condition::Ok => "everything is all right",
-        Condition::Warning => "this agent works, but there are problems",
-        _ => "this agent does not work",
+        Condition::Warning => "this agent is working, but has warnings",
+        _ => "this agent is unhealthy",
     };
     let MemberCounts { alive, suspect, down, left } = health.members;
     let members = [(alive, "alive"), (suspect, "suspect"), (down, "down"), (left, "left")];
     let members = members.iter().filter(|(count, _)| *count > 0).map(|(count, status)| format!("{count} {status}"));
     let Convergence { holding, known, oldest_ms, .. } = convergence;
     let held = writes_held(health);
-    let oldest = oldest_ms.map(|ms| format!("; the oldest missing one is {} old", seconds(ms))).unwrap_or_default();
+    let oldest = oldest_ms.map(|ms| format!("; the oldest missing write is {} old", seconds(ms))).unwrap_or_default();
     let mut lines = vec![
         format!("{name}: {verdict}"),
         format!("  members      {}", members.collect::<Vec<_>>().join(", ")),
@@ -59,14 +63,16 @@ fn lines(health: &Health) -> Vec<String> {
     ];
     for Lag { name, status, writes: count, bytes, lag_ms } in &convergence.lagging {
         let (writes, time) = (if *count == 1 { "write" } else { "writes" }, seconds(*lag_ms));
-        lines.push(format!("               {name} ({status}) lacks {count} {writes}, about {bytes} bytes, for {time}"));
+        lines.push(format!(
+            "               {name} ({status}) has been missing {count} {writes} (about {bytes} bytes) for {time}"
+        ));
     }
     if let Some(checks) = health.messages.as_ref().filter(|_| alive > 1) {
         lines.push(format!("  messages     {}", coverage(checks, alive)));
     }
     let (staleness, sent, received) =
         (seconds(convergence.staleness_ms), traffic.sent_per_second, traffic.received_per_second);
-    let scope = if may_miss_members(health) { ", compared with the members that it reaches" } else { "" };
+    let scope = if may_miss_members(health) { ", relative to the members that it can reach" } else { "" };
     lines.push(format!("  staleness    this agent reads a state that is at most {staleness} old{scope}"));
     lines.push(format!("  traffic      sent {sent} B/s, received {received} B/s on average since the start"));
     let BytesByProtocol { aggregates, broadcast, direct, map, membership, monitor } = traffic.sent_by_protocol;
@@ -84,7 +90,9 @@ fn lines(health: &Health) -> Vec<String> {
             counters.used, counters.max
         ));
         lines.push(
-            "               if they stay for over a minute, start or `force-leave` members that are down, and upgrade old ones".into(),
+            "               if this lasts for over a minute, start or `force-leave` the members that \
+             are down, and upgrade those on older versions"
+                .into(),
         );
     }
     let Health { expired_bytes, max_expired_bytes, .. } = health;
@@ -109,20 +117,20 @@ fn may_miss_members(health: &Health) -> bool {
 
 /// Names the writes that convergence counts. Members that this agent does not hear may have written more.
 pub(crate) fn writes_held(health: &Health) -> &'static str {
-    if may_miss_members(health) { "the writes known here" } else { "all writes" }
+    if may_miss_members(health) { "all locally known writes" } else { "all writes" }
 }
 
 /// Describes the limit with the highest share in use.
 fn fullest(limits: &[LimitUsage]) -> Option<String> {
     let percent = |limit: &LimitUsage| 100.0 * limit.used as f64 / limit.max.max(1) as f64;
     let limit = limits.iter().max_by(|a, b| percent(a).total_cmp(&percent(b)))?;
-    Some(format!("the nearest is {}: {} of {} ({} %)", limit.name, limit.used, limit.max, percent(limit).floor()))
+    Some(format!("highest usage is {}: {} of {} ({} %)", limit.name, limit.used, limit.max, percent(limit).floor()))
 }
 
 /// Estimates how many live members have the recent messages. One member may have answered several of the checks.
 fn coverage(checks: &RecentCoverage, alive: usize) -> String {
     let reached = (alive * checks.have + checks.asked / 2) / checks.asked.max(1);
-    format!("about {reached} of {alive} live members have the recent ones; spot checks: {}", checks.asked)
+    format!("about {reached} of {alive} live members have the recent messages; spot checks: {}", checks.asked)
 }
 
 /// Milliseconds as seconds, with a tenth.
@@ -159,7 +167,7 @@ pub(super) async fn keyring(client: &Client, json: bool) -> Result<(), Failure> 
     let rows: Vec<_> = answer.lines.iter().map(|line| vec![line.key.clone(), line.members.join(", ")]).collect();
     answer.show(json, |_| output::table(&["KEY", "USED BY"], &[], &rows))?;
     if answer.lines.iter().any(|line| line.key == "unsealed") {
-        return Err(Failure::failed("packets that are not sealed are accepted").hint(&answer.next));
+        return Err(Failure::failed("this agent accepts packets that are not sealed (unencrypted)").hint(&answer.next));
     }
     if json {
         return Ok(());
@@ -167,7 +175,9 @@ pub(super) async fn keyring(client: &Client, json: bool) -> Result<(), Failure> 
     output::line(&answer.next)?;
     // With an admin, members drop the old key automatically.
     if answer.lines.len() == 1 && client.call(&GetAccess).await.is_err() {
-        output::note("other members may still accept an old key: after a key rotation, ask each of them");
+        output::note(
+            "other members may still accept an old key; after a key rotation, ask each of them with `gossip keyring`",
+        );
     }
     Ok(())
 }
@@ -194,7 +204,7 @@ mod tests {
     #[test]
     fn an_agent_that_is_alone_after_a_restart_does_not_call_its_state_fresh() {
         let text = text_of(&json!({ "members": { "alive": 1 }, "problems": [{ "kind": "isolated" }] }));
-        assert!(text.contains("old, compared with the members that it reaches"), "{text}");
+        assert!(text.contains("old, relative to the members that it can reach"), "{text}");
     }
 
     #[test]
@@ -202,6 +212,6 @@ mod tests {
         let mut health = json!({ "members": { "alive": 3 }, "convergence": { "holding": 3, "known": 3 } });
         assert!(text_of(&health).contains("3 of 3 members have all writes"));
         health["members"] = json!({ "alive": 1, "down": 2 });
-        assert!(text_of(&health).contains("3 of 3 members have the writes known here"));
+        assert!(text_of(&health).contains("3 of 3 members have all locally known writes"));
     }
 }

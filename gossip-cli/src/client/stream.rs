@@ -82,26 +82,28 @@ pub(crate) fn described(event: &Reply<Event>) -> String {
         Event::Partition(Split { reachable, roster }) | Event::Healed(Split { reachable, roster }) => {
             format!("{}: {reachable} of {roster} members are reachable", event.kind())
         }
-        Event::Diverged(Divergence { lagging, known }) => format!("diverged: {lagging} of {known} members lack writes"),
+        Event::Diverged(Divergence { lagging, known }) => {
+            format!("diverged: {lagging} of {known} members are missing writes")
+        }
         Event::Converged(Divergence { known, .. }) => format!("converged: all {known} members have all writes"),
         Event::Namesake { name, addr, loser_addr, .. } => {
-            format!("namesake {name}: {addr} keeps the id, {loser_addr} stops")
+            format!("namesake {name}: {addr} keeps the id, and {loser_addr} shuts down")
         }
         Event::Gap { from, first, last, .. } => {
             let count = last.saturating_sub(*first).saturating_add(1);
-            format!("messages {first} to {last} of {from}, or some of them, are missing: up to {count}")
+            format!("up to {count} messages from {from} are missing, in the range {first} to {last}")
         }
         Event::Leader { role, leader: Some(leader), token } => {
-            format!("leader: {leader} leads {role}, token {}", token.unwrap_or_default())
+            format!("leader: {leader} is the leader of {role}, token {}", token.unwrap_or_default())
         }
-        Event::Leader { role, .. } => format!("leader: nobody leads {role}"),
+        Event::Leader { role, .. } => format!("leader: {role} has no leader"),
         Event::Decision { id, outcome } => format!("decision: proposal {id} is {outcome}"),
         Event::Mode { mode: Mode::ReadOnly } => {
-            "mode: the committee cannot decide, because a majority is missing".into()
+            "mode: the committee cannot decide because it has lost its majority".into()
         }
         Event::Mode { .. } => "mode: the committee can decide again".into(),
         Event::Unacknowledged { version } => {
-            format!("unacknowledged {version}: no member is known to have the message")
+            format!("unacknowledged {version}: no member is known to have received the message")
         }
         Event::Lagged { missed } => format!("{missed} events were missed"),
         other => other.kind().to_string(),
@@ -144,7 +146,7 @@ mod tests {
             ),
             (
                 json!({ "event": "namesake", "name": "a", "id": "0", "addr": "h:5", "generation": 1, "loser_addr": "h:6", "loser_generation": 2 }),
-                "namesake a: h:5 keeps the id, h:6 stops",
+                "namesake a: h:5 keeps the id, and h:6 shuts down",
             ),
             (
                 json!({ "event": "key", "key": "k", "deleted": false, "type": "register", "value": "v\n" }),
@@ -152,7 +154,7 @@ mod tests {
             ),
             (
                 json!({ "event": "gap", "from": "a", "generation": 1, "first": 2, "last": 21 }),
-                "messages 2 to 21 of a, or some of them, are missing: up to 20",
+                "up to 20 messages from a are missing, in the range 2 to 21",
             ),
             (json!({ "event": "message", "from": "a", "topic": "t", "payload_hex": "ff" }), "message a t: ff"),
             (json!({ "event": "message", "from": "a", "topic": "t", "payload_hex": "ff".repeat(5000) }), &long),

@@ -51,7 +51,7 @@ fn read(args: &ImportArgs) -> Result<Parsed, Failure> {
     };
     let input = Input::file_or_stdin(file)?;
     let name = input.name.clone();
-    let text = textfile::read_from(input, args.max_bytes, "an import without a higher --max-bytes")?;
+    let text = textfile::read_from(input, args.max_bytes, "an import (see --max-bytes)")?;
     entries::parse(&text, args.key.as_deref(), &name)
 }
 
@@ -61,9 +61,10 @@ fn unquote(Parsed { entries, quoted }: &mut Parsed, args: &ImportArgs) -> Option
         quoted.drain(..).for_each(|(at, text)| entries[at].1 = Stored::Text(text));
     }
     let (key, count) = (&entries[quoted.first()?.0].0, quoted.len());
-    let more = if count > 1 { format!(", and so do {} more", count - 1) } else { String::new() };
+    let more = if count > 1 { format!(", and the same applies to {} more", count - 1) } else { String::new() };
     Some(format!(
-        "the value of {key:?} keeps its quotes, because it is JSON without them{more}; --plain-strings removes them"
+        "the value of {key:?} keeps its quotes because it would be valid JSON without \
+         them{more}; --plain-strings removes the quotes"
     ))
 }
 
@@ -102,7 +103,9 @@ fn so_far(imported: usize, failure: Failure) -> Failure {
     if imported == 0 {
         return failure;
     }
-    failure.prefixed(&format!("imported {imported} entries, then: ")).hint("you can repeat the same import")
+    failure
+        .prefixed(&format!("failed after importing {imported} entries: "))
+        .hint("it is safe to run the same import again")
 }
 
 fn show(total: &Imported, json: bool) -> Result<(), Failure> {
@@ -119,7 +122,7 @@ fn show(total: &Imported, json: bool) -> Result<(), Failure> {
 
 pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Failure> {
     if has_partial_view(client).await {
-        output::warn("the export may be partial: this agent has refused keys; export at another member");
+        output::warn("the export may be partial because this agent has refused keys; run the export on another member");
     }
     let mut out = Export::default();
     let keys = |prefix: &str| ListKeys { prefix: Some(prefix.into()), own: false };
@@ -144,7 +147,7 @@ pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Fai
     own.values().try_for_each(|entry| out.write(entry))?;
     out.end()?;
     if args.prefix.is_empty() && client.call(&api::GetCommittee).await.is_ok_and(|it| !it.members.is_empty()) {
-        output::note("agreed keys are not exported; `gossip snapshot save` has them, too");
+        output::note("agreed keys are not exported; use `gossip snapshot save` to include them");
     }
     Ok(())
 }
@@ -177,9 +180,9 @@ impl Export {
         self.out.write(self.writer.end())?;
         self.out.flush()?;
         for (count, why) in [
-            (self.sketches, "a sketch cannot be exported"),
-            (self.no_texts, "their names are not UTF-8 text, which JSON requires"),
-            (self.keys_of_runs, "they end with the run of their member"),
+            (self.sketches, "sketches cannot be exported"),
+            (self.no_texts, "their names are not valid UTF-8, which JSON requires"),
+            (self.keys_of_runs, "they are ephemeral (written with --expires run)"),
         ] {
             if count > 0 {
                 output::note(&format!("{count} keys were left out: {why}"));

@@ -23,7 +23,7 @@ pub(super) async fn incr(
     });
     answer.show(json, |_| output::line(&text(&counter.map(plain).unwrap_or_default())))?;
     acknowledged(&answer, json)?;
-    warn_in_minority(client, &how.wait).await;
+    warn_in_minority(client, &how.wait, &answer).await;
     Ok(())
 }
 
@@ -50,14 +50,16 @@ pub(super) fn read(kind: Option<SetType>, value: Vec<u8>) -> Result<Change, Fail
     let Some(kind) = kind else { return Ok(Change::Register(value.into())) };
     let wrong = |what: &str| Failure::input(format!("`{}` is not a {what}", output::printable_bytes(&value)));
     let text = str::from_utf8(&value).unwrap_or_default().trim();
-    let whole = || text.parse().map_err(|_| wrong("whole number that fits 64 bits"));
-    let flag = || text.parse().map_err(|_| wrong("flag").hint("a flag is `true` or `false`"));
+    let whole = || text.parse().map_err(|_| wrong("whole number that fits in 64 bits"));
+    let flag = || text.parse().map_err(|_| wrong("flag").hint("a flag must be `true` or `false`"));
     Ok(match kind {
         SetType::Flag => Change::Flag(flag()?),
         SetType::StrictFlag => Change::StrictFlag(flag()?),
         SetType::Max => Change::Max(whole()?),
         SetType::Min => Change::Min(whole()?),
-        SetType::Sketch => Change::Sketch(text.parse().map_err(|_| wrong("whole number from 0 that fits 64 bits"))?),
+        SetType::Sketch => {
+            Change::Sketch(text.parse().map_err(|_| wrong("non-negative whole number that fits in 64 bits"))?)
+        }
     })
 }
 
@@ -112,7 +114,7 @@ pub(super) fn note_others(entry: &Entry) {
     }
     let siblings = entry.siblings.len();
     if siblings > 1 {
-        output::note(&format!("one of {siblings} values written at the same time: see `gossip siblings`"));
+        output::note(&format!("this is one of {siblings} values written at the same time; see `gossip siblings`"));
     }
 }
 

@@ -22,7 +22,7 @@ fn why(member: &Member) -> String {
         if confirmed.is_empty() { sentence } else { sentence + &format!("; no answer to {}", confirmed.join(", ")) }
     });
     let heard = || {
-        let pinged = ago(why.pinged_ms).map_or("no ping from it".into(), |ago| format!("its last ping {ago}"));
+        let pinged = ago(why.pinged_ms).map_or("no ping received from it".into(), |ago| format!("its last ping {ago}"));
         let answers = why.round_trip_us.map(|us| age(Duration::from_micros(us)));
         answers.map_or(pinged.clone(), |time| format!("{pinged}; it answers within {time}"))
     };
@@ -30,8 +30,10 @@ fn why(member: &Member) -> String {
         _ if member.local => "this agent".into(),
         (Status::Left, Some(verdict)) => format!("marked as left; before, {verdict}"),
         (Status::Left, None) => "it left the cluster".into(),
-        (Status::Suspect, _) => format!("it does not answer this agent, which asks others; {}", heard()),
-        (Status::Down, None) => "this agent knew it before its restart, and has not met it since".into(),
+        (Status::Suspect, _) => {
+            format!("not responding to this agent, which is probing it through other members; {}", heard())
+        }
+        (Status::Down, None) => "known before this agent restarted, but not seen since".into(),
         (_, Some(verdict)) => verdict,
         (_, None) => heard(),
     }

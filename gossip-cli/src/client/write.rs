@@ -32,17 +32,18 @@ pub(super) async fn written(
 ) -> Result<(), Failure> {
     answer.show(json, |written| output::line(&written.version))?;
     acknowledged(answer, json)?;
-    warn_in_minority(client, wait).await;
+    warn_in_minority(client, wait, answer).await;
     Ok(())
 }
 
 /// Warns if a successful wait for `majority` or `all` counted only the members on the smaller side of a partition.
-pub(super) async fn warn_in_minority(client: &Client, wait: &WaitArgs) {
+pub(super) async fn warn_in_minority(client: &Client, wait: &WaitArgs, answer: &Written) {
     let Some(quorum @ ("majority" | "all")) = wait.wait.as_deref() else { return };
-    if status::is_cut_off(client).await {
+    let stores = answer.acks.as_ref().map(|acks| 1 + acks.have.len() + acks.missing.len());
+    if status::is_cut_off(client, stores).await {
         output::warn(&format!(
-            "this agent may be cut off from most of the cluster, and --wait {quorum} counts only live members; \
-             use --wait N to require N acknowledgements"
+            "this agent may be cut off from most of the cluster, and --wait {quorum} counts only live \
+             members; use --wait N to require N acknowledgements"
         ));
     }
 }
@@ -63,5 +64,5 @@ pub(super) fn acknowledged(answer: &Written, json: bool) -> Result<(), Failure> 
     Err(Failure::unacknowledged(format!(
         "written, but only {some} of {all} other members acknowledged it in time; missing: {missing}"
     ))
-    .hint("the write stays and goes on spreading; `gossip members` shows who is alive"))
+    .hint("the write is not rolled back and continues to replicate; run `gossip members` to see who is alive"))
 }

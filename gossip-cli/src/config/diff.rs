@@ -18,7 +18,7 @@ pub(crate) struct Change {
 impl Change {
     /// The change of a file whose content is secret, or too long for the log.
     pub(crate) fn of_file(key: &str) -> Self {
-        Self { key: key.into(), from: "the former content".into(), to: "the new content".into() }
+        Self { key: key.into(), from: "the previous content".into(), to: "the new content".into() }
     }
 
     /// Returns true for settings of the agent, which it applies while it runs. Some of them matter only at the

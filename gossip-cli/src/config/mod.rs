@@ -69,7 +69,7 @@ pub(crate) fn load(file: &Path) -> Result<File, Failure> {
     parse(&text).map_err(|Problem { line, message }| {
         let line = line.map(|line| format!(":{line}")).unwrap_or_default();
         Failure::input(format!("{}{line}: {message}", file.display()))
-            .hint("`gossip config default` prints every field with its default and its range")
+            .hint("run `gossip config default` to see every field with its default and valid range")
     })
 }
 

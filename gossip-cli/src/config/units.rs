@@ -47,7 +47,7 @@ fn plain(path: &str, text: &str) -> Result<Option<Value>, String> {
         let micros = duration::parse_micros(text).filter(|micros| u64::try_from(*micros).is_ok() && is_duration(path));
         return Ok(micros.map(|micros| Value::String(format!("{micros}us"))));
     };
-    let bytes = bytes.map_err(|hint| format!("{text:?} is no size: {hint}"))?;
+    let bytes = bytes.map_err(|hint| format!("{text:?} is not a valid size: {hint}"))?;
     let bytes = i64::try_from(bytes).map_err(|_| format!("{text:?} is too large"))?;
     Ok(Some(Value::Integer(bytes)))
 }

@@ -37,7 +37,8 @@ impl Group {
     pub(super) fn report_survivors(self) {
         let leader = self.0;
         crate::output::warn(&format!(
-            "the process group {leader} still runs, because it belongs to another user or hangs: `pgrep -ag {leader}` shows it"
+            "the process group {leader} still runs because it belongs to another user or is hung; \
+             run `pgrep -ag {leader}` to see its processes"
         ));
     }
 

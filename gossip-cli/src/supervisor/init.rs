@@ -20,7 +20,7 @@ pub(super) fn take_role() -> Option<ExitCode> {
         // The child inherits the blocked signals of process 1.
         _ = SigSet::empty().thread_set_mask();
     }
-    let failed = |error| Failure::failed(format!("cannot run gossip below process 1: {error}")).report(false);
+    let failed = |error| Failure::failed(format!("cannot run gossip as a child of PID 1: {error}")).report(false);
     (std::process::id() == 1).then(|| run().map_or_else(failed, ExitCode::from))
 }
 

@@ -113,7 +113,7 @@ impl Log {
             drop(queue);
             self.changed.notify_all();
             if dropped > 0 {
-                let message = format!("the log's reader was too slow: {dropped} bytes were dropped");
+                let message = format!("the log reader was too slow: {dropped} bytes were dropped");
                 STDERR.push(records::warning(&message).as_bytes());
             }
         }

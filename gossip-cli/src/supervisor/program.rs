@@ -15,7 +15,10 @@ pub(crate) fn check_program(program: &OsStr) -> io::Result<()> {
     // A program need not be readable.
     let is_read = File::open(find(program)?).and_then(|file| file.take(256).read_to_end(&mut start)).is_ok();
     if is_read && !start.starts_with(b"#!") && !start.contains(&0) {
-        return Err(io::Error::new(ErrorKind::InvalidData, "a script has to begin with a line such as #!/bin/sh"));
+        return Err(io::Error::new(
+            ErrorKind::InvalidData,
+            "a script must begin with a shebang line, such as #!/bin/sh",
+        ));
     }
     let line = start.strip_prefix(b"#!").and_then(|rest| rest.split(|byte| *byte == b'\n').next());
     let words = line.unwrap_or_default().split(|byte| b" \t".contains(byte)).filter(|word| !word.is_empty());

@@ -48,7 +48,10 @@ pub(crate) async fn run(args: TopArgs, socket: Option<PathBuf>, json: bool) -> R
     client.call(&GetInfo).await?;
     let (to, looks) = mpsc::channel(1);
     task::spawn(look_again(client, args.interval, to));
-    let cannot = |error| Failure::failed(format!("cannot use the terminal: {error}")).hint("`gossip top --once`");
+    let cannot = |error| {
+        Failure::failed(format!("cannot use the terminal: {error}"))
+            .hint("use `gossip top --once` for non-interactive output")
+    };
     let ended = Signals::unless_ignored(&[Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM])?;
     let mut terminal = ratatui::try_init().map_err(cannot)?;
     let result = watch(&mut terminal, &Client::new(socket), looks, ended).await;
@@ -158,7 +161,7 @@ async fn next(events: &mut Option<Stream<api::Event>>) -> Entry {
         }
     }
     *events = None;
-    let text = "the agent has stopped: events are missing until it is back".into();
+    let text = "the agent has stopped: events will be missed until it is back".into();
     Entry { kind: EventKind::Left, arrived: Instant::now(), text }
 }
 

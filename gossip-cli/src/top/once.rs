@@ -58,7 +58,7 @@ fn print(cluster: &Cluster, rates: &Rates) -> Result<(), Failure> {
     let rows: Vec<Vec<String>> = shown.iter().map(|row| row.cells().to_vec()).collect();
     output::table(&Row::HEADER, &["RTT"], &rows)?;
     if hidden > 0 {
-        output::line(&format!("and {hidden} more that have left: `gossip members --status left` lists them"))?;
+        output::line(&format!("and {hidden} more that have left; run `gossip members --status left` to list them"))?;
     }
     for Table { caption, header, rows, .. } in cluster.work.tables(&cluster.info) {
         output::line("")?;

@@ -65,7 +65,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, view: &mut View) {
     draw_rates(frame, &view.rates, traffic);
     (if view.shows_work { draw_work } else { draw_members })(frame, view, members);
     draw_events(frame, &view.events, events);
-    let held = if view.is_held { "p go on with events" } else { "p hold events" };
+    let held = if view.is_held { "p resume events" } else { "p pause events" };
     let other = if view.shows_work { "members" } else { "tasks, workers, locks, votes" };
     frame.render_widget(Line::styled(format!("q quit   arrows scroll   {held}   tab {other}"), DIM), help);
 }
@@ -75,7 +75,7 @@ fn title(view: &View, columns: usize) -> Vec<Line<'static>> {
     let colour = if view.error.is_some() || !view.cluster.status.problems.is_empty() { BAD } else { GOOD };
     let state = match &view.error {
         Some(error) => error.clone(),
-        None if view.cluster.rows.is_empty() => "asking the agent".into(),
+        None if view.cluster.rows.is_empty() => "querying the agent".into(),
         None => view.cluster.verdict(),
     };
     let name = view.cluster.rows.iter().find(|row| view.cluster.info.id == row.id);
@@ -297,7 +297,7 @@ mod tests {
             work.committee = Some(filled!(Committee { members }));
             work
         };
-        assert_eq!(look(["b", "a"]).seat_change(&look(["b", "c"])).unwrap(), "seats a, b; before: b, c");
+        assert_eq!(look(["b", "a"]).seat_change(&look(["b", "c"])).unwrap(), "seats changed to a, b (previously b, c)");
         assert_eq!(look(["b", "a"]).seat_change(&look(["a", "b"])), None);
         assert_eq!(look(["b", "a"]).seat_change(&work::Work::default()), None);
     }
@@ -333,7 +333,7 @@ mod tests {
         let mut view = View::default();
         view.cluster.work.committee = Some(filled!(Committee { members }));
         let text = words(&mut view);
-        assert!(text.contains(r"2 seats: z (not live), a\n; this agent reaches no majority"), "{text}");
+        assert!(text.contains(r"2 seats: z (not live), a\n; this agent cannot reach a majority"), "{text}");
 
         view.cluster.work.committee = Some(filled!(Committee { members: vec![member("frankfurt-1", true, true); 20] }));
         assert!(words(&mut view).contains("`gossip committee` shows all seats"));

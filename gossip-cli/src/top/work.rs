@@ -122,7 +122,7 @@ impl Work {
         seats.sort_by_key(|seat| (seat.live, &seat.name));
         let margin = match committee.spare {
             Some(spare) => format!("{spare} more may fail"),
-            None => "this agent reaches no majority".into(),
+            None => "this agent cannot reach a majority".into(),
         };
 
         let mut text = format!("the committee has {}", count(seats.len(), "seat"));
@@ -138,7 +138,7 @@ impl Work {
     pub(super) fn seat_change(&self, earlier: &Self) -> Option<String> {
         let before = earlier.seat_names()?;
         let now = self.seat_names()?;
-        (now != before).then(|| printable(&format!("seats {now}; before: {before}")))
+        (now != before).then(|| printable(&format!("seats changed to {now} (previously {before})")))
     }
 
     fn seat_names(&self) -> Option<String> {
@@ -162,7 +162,9 @@ impl Work {
         let all = format!("{waiting} waiting, {running} running, {copies} kept for other members, {ended} ended");
         let more = match self.more_tasks {
             0 => String::new(),
-            more => format!("; {more} not listed: `gossip tasks --can SKILL` shows more, and why they failed"),
+            more => {
+                format!("; {more} not listed: run `gossip tasks --can SKILL` to see more, including failure reasons")
+            }
         };
         (!self.tasks.is_empty()).then(|| all + &more)
     }

@@ -15,6 +15,10 @@ use serde_json::{Number, Value};
 /// Above 2^53 a floating-point number cannot hold every whole number.
 pub(super) const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
 
+/// The start of the error for an unknown query parameter. Do not reword it: released Python clients match the whole
+/// message, ``unknown parameter `NAME` ``, to detect an agent that is too old for an optional parameter.
+const UNKNOWN_PARAMETER: &str = "unknown parameter";
+
 /// An answer, or a line of one, that is JSON.
 pub trait Json: Sized {
     /// Converts it to JSON.
@@ -56,9 +60,9 @@ impl Invalid {
     /// The name of the parameter or field that the request must not have, if that is the reason.
     pub fn unknown_field(&self) -> Option<&str> {
         // serde names the field in its text only.
-        let prefixes = ["unknown parameter `", "the body is invalid: unknown field `"];
+        let prefixes = [UNKNOWN_PARAMETER, "the body is invalid: unknown field"];
         let rest = prefixes.into_iter().find_map(|prefix| self.message.strip_prefix(prefix))?;
-        rest.split('`').next()
+        rest.strip_prefix(" `")?.split('`').next()
     }
 }
 
@@ -105,7 +109,7 @@ pub(super) fn whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option
     let Some(number) = Option::<Number>::deserialize(deserializer)? else { return Ok(None) };
     let exact = |value: &f64| value.fract() == 0.0 && (0.0..=MAX_EXACT).contains(value);
     let whole = number.as_u64().or_else(|| number.as_f64().filter(exact).map(|value| value as u64));
-    whole.map(Some).ok_or_else(|| D::Error::custom(format_args!("{number} is not a whole number from 0")))
+    whole.map(Some).ok_or_else(|| D::Error::custom(format_args!("{number} is not a whole number of 0 or more")))
 }
 
 /// Reads the result of a calculation. JSON has null for one that overflowed.
@@ -122,7 +126,7 @@ impl<'a> Pairs<'a> {
     pub(super) fn parse(query: &'a str, known: &[&str]) -> Result<Self, Invalid> {
         let pairs: Vec<_> = form_urlencoded::parse(query.as_bytes()).collect();
         match pairs.iter().find(|(name, _)| !known.contains(&&**name)) {
-            Some((name, _)) => Err(Invalid::new(format!("unknown parameter `{name}`"))),
+            Some((name, _)) => Err(Invalid::new(format!("{UNKNOWN_PARAMETER} `{name}`"))),
             None => Ok(Self(pairs)),
         }
     }
@@ -208,7 +212,7 @@ impl Scalar for u64 {
 
 impl Scalar for NonZeroU64 {
     fn parse(name: &str, text: &str) -> Result<Self, Invalid> {
-        u64::parse(name, text).ok().and_then(Self::new).ok_or_else(|| must_be(name, "a number from 1", text))
+        u64::parse(name, text).ok().and_then(Self::new).ok_or_else(|| must_be(name, "a positive whole number", text))
     }
 }
 

@@ -10,7 +10,7 @@ use super::types::{Event, EventKind, ImportKeys, ImportOutcome, SaveSnapshot, Wa
 use crate::change::Stored;
 
 bodies! {
-    /// Write many keys; the limit is 1 MiB at a TCP port and 80 MiB at the socket.
+    /// Write multiple keys; the limit is 1 MiB on a TCP port and 80 MiB on the socket.
     ///
     /// If any key cannot be written, none is.
     #[non_exhaustive]
@@ -21,11 +21,11 @@ bodies! {
         /// Write the entries as this member's own keys.
         #[serde(default)]
         pub own: bool,
-        /// Write nothing, but check that all entries could be written after this number of other new keys. Clients check
-        /// all parts of a large import before they write the first one.
+        /// Write nothing, but check that all entries could be written after this many other new keys. Clients check all
+        /// parts of a large import before they write the first one.
         pub check: Option<usize>,
-        /// Time in milliseconds after which the keys are removed everywhere, unless they are written again.
-        /// With `"run"` an own key ends with this run of the agent.
+        /// Time in milliseconds after which the keys are removed everywhere, unless they are written again. With
+        /// `"run"`, an own key is removed when this run of the agent ends.
         #[serde(default, serialize_with = "lifetime::write_request", deserialize_with = "lifetime::read_request")]
         #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_run))]
         pub expires_ms: Option<u64>,
@@ -44,14 +44,14 @@ impl Request for ImportKeysWith {
     }
 }
 
-/// Save the shared keys, the agreed keys and the highest token. The answer is the content of a snapshot file.
+/// Save the shared keys, the agreed keys and the highest fencing token. The response is a snapshot file.
 ///
-/// Without a majority of the committee it has the header `gossip-unconfirmed`.
+/// If no majority of the committee is available, the response has the header `gossip-unconfirmed`.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct SaveSnapshotWith {
-    /// Save even if this agent has refused keys for one of its limits. The answer then has the header `gossip-partial`.
+    /// Save even if this agent has refused keys because of a limit. The response then has the header `gossip-partial`.
     pub force: bool,
 }
 
@@ -82,7 +82,7 @@ parameters! {
     pub struct WatchEventsWith {
         /// Only events of this kind. Repeatable: any may match. `start` and `lagged` are always sent.
         pub kind: Vec<EventKind>,
-        /// Include recent messages from before, oldest first.
+        /// Include recent past messages, oldest first.
         pub history: bool,
         /// Only messages of this topic. Repeatable: any may match. Other kinds of events, such as `gap`, are not affected.
         pub topic: Vec<String>,

@@ -33,7 +33,7 @@ pub(super) struct AnswerFields {
     /// Time in milliseconds until the key is removed, if it expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     expires_ms: Option<u64>,
-    /// Set if this own key ends with the run of its member.
+    /// Set if this own key is ephemeral: it is removed when its member's current run ends.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     ends_with_run: bool,
 }

@@ -13,15 +13,17 @@ use super::latest::Error;
 use super::routes::{Operation, ROUTES, Route};
 use crate::change::{Bytes, Change};
 
-const ABOUT: &str = "Requests that a gossip agent answers at its Unix socket and, with --http, at a TCP port. With \
-    --http-token-file, that port needs the header Authorization: Bearer TOKEN. The port of --http-read-only serves only \
-    the page, probes, metrics, status, info, members, rtt, the card and this document. To keep web pages out, a port refuses \
-    requests with the header Origin, and on the loopback device those with a Host that is neither localhost nor an \
-    address. A write needs the header Content-Type: application/json or X-Gossip-Request.";
-const MARK: &str = "Any value. It shows that no web page sent the request. Not needed at the Unix socket, or with \
-    Content-Type: application/json.";
-const REFUSED: &str = "Refused: 400 invalid input, 401 token missing or wrong, 403 client not allowed, 404 not found, \
-    405 wrong method, 409 not possible now, 412 the key does not match the condition, 413 too large, 503 busy or not ready.";
+const ABOUT: &str = "The API that a gossip agent serves on its Unix socket and, with --http, on a TCP port. With \
+                     --http-token-file, that port requires the header Authorization: Bearer TOKEN. The \
+                     --http-read-only port serves only the status page, probes, metrics, status, info, members, rtt, \
+                     the agent card and this document. To block requests from web pages, TCP ports reject requests \
+                     with an Origin header, and loopback ports also reject requests whose Host is neither localhost \
+                     nor an IP address. Writes require a Content-Type: application/json or X-Gossip-Request header.";
+const MARK: &str = "Any value. Protects against cross-site request forgery. Not required on the Unix socket, or with \
+                    Content-Type: application/json.";
+const REFUSED: &str = "The request was rejected: 400 invalid input, 401 missing or incorrect token, 403 client not \
+                       allowed, 404 not found, 405 method not allowed, 409 not possible in the current state, 412 the \
+                       key does not match the condition, 413 too large, 503 busy or not ready.";
 
 /// Returns the OpenAPI 3.1 document of all [`ROUTES`]. `config` is a configuration as JSON, such as the default one: the
 /// document lists its keys and their types.
@@ -230,23 +232,26 @@ impl JsonSchema for Change {
                 "anyOf": [{ "type": "integer" }, { "type": "string", "pattern": "^-?[0-9]+$" }],
             })
         };
-        let (count, signed) = (number("At most 18446744073709551615 up or down."), number("64 bits with a sign."));
+        let (count, signed) =
+            (number("The magnitude is at most 18446744073709551615."), number("A signed 64-bit integer."));
         let edit = generator.subschema_for::<crate::change::Edit>().into();
         let fields = generator.subschema_for::<std::collections::BTreeMap<String, Option<Self>>>().into();
         let [text, flag, unsigned] =
             [String::json_schema, bool::json_schema, u64::json_schema].map(|of| of(generator).into());
-        json_schema!({ "description": "A change of one type of value.", "oneOf": [
-            form(&["register"], "value", text, "Sets a text, usually in a field of a map. Keys are set by PUT."),
+        json_schema!({ "description": "An update to a typed value.", "oneOf": [
+            form(&["register"], "value", text, "Sets a string, usually in a field of a map. Use PUT to set a key."),
             form(&["register"], "value_hex", hex(), "Sets bytes."),
-            form(&["counter"], "value", count, "Adds to a counter. A negative amount counts down."),
-            form(&["set", "strict-set"], "value", edit, "Adds and removes elements. If an element is added and removed \
-                at the same time, it is in a set, but not in a strict set."),
-            form(&["flag", "strict-flag"], "value", flag, "Turns a flag on or off. If both happen at the same time, a \
-                flag is on and a strict flag is off. A strict flag is on at first."),
+            form(&["counter"], "value", count, "Adds to a counter. A negative amount decrements it."),
+            form(&["set", "strict-set"], "value", edit, "Adds and removes elements. If an element is added and \
+                                                         removed concurrently, the add wins in a set, and the removal \
+                                                         wins in a strict set."),
+            form(&["flag", "strict-flag"], "value", flag, "Turns a flag on or off. If both happen concurrently, a \
+                                                           flag ends up on and a strict flag ends up off. A strict \
+                                                           flag is initially on."),
             form(&["max", "min"], "value", signed, "Keeps the higher number (max) or the lower one (min)."),
             form(&["sketch"], "value", unsigned, "Records a number in a quantile sketch."),
-            form(&["map"], "value", fields, "Changes fields, and removes those that are null. Maps can be nested eight \
-                deep."),
+            form(&["map"], "value", fields, "Updates fields, and removes those that are null. Maps can be nested up \
+                                             to eight levels deep."),
         ] })
     }
 }

@@ -58,22 +58,22 @@ impl<'a> Document<'a> {
         }
         if found.is_empty() {
             return Err(Failure::input(format!("{}: the file is empty", self.file))
-                .hint("to import nothing, write an empty object: {}"));
+                .hint("to import no entries, use an empty object: {}"));
         }
         Ok(found)
     }
 
     fn fields(&self) -> Result<Vec<(String, &'a RawValue)>, Failure> {
         let values = self.values()?;
-        let missing = "name the field that contains the key, such as --key name";
+        let missing = "specify the field that contains the key, such as --key name";
         match (values[0].get().as_bytes()[0], values.get(1)) {
             (b'{', None) => Ok(self.read::<Fields<'a>>(values[0].get())?.0),
             (b'[', None) => {
-                let what = "an array needs --key";
+                let what = "importing an array requires --key";
                 Err(self.error_at(values[0].get(), what).hint(missing))
             }
             (b'{' | b'[', Some(second)) => {
-                let what = "a second JSON value begins here, and JSON Lines need --key";
+                let what = "a second JSON value starts here; importing JSON Lines requires --key";
                 Err(self.error_at(second.get(), what).hint(missing))
             }
             _ => Err(self.no_entries(values[0])),
@@ -92,7 +92,7 @@ impl<'a> Document<'a> {
                 }
                 b'{' => {
                     let named = self.key_of(value, key);
-                    let hint = "if each field of the object is a key, leave --key out";
+                    let hint = "if each field of the object is a key, omit --key";
                     found.push((
                         named.map_err(|error| if values.len() == 1 { error.hint(hint) } else { error })?,
                         value,
@@ -120,7 +120,7 @@ impl<'a> Document<'a> {
             b'-' | b'0'..=b'9' => Ok(value.get().to_string()),
             _ => Err(self.error_at(
                 value.get(),
-                format_args!("the field `{key}` contains the key, so it must be text or a number"),
+                format_args!("the field `{key}` is used as the key, so it must be a string or a number"),
             )),
         }
     }
@@ -130,7 +130,7 @@ impl<'a> Document<'a> {
         for (key, raw) in entries {
             if let Some(first) = seen.insert(key, raw) {
                 let (line, _) = self.place(self.offset(first.get()));
-                return Err(self.error_at(raw.get(), format_args!("the key {key:?} is already in line {line}")));
+                return Err(self.error_at(raw.get(), format_args!("the key {key:?} is already defined on line {line}")));
             }
         }
         Ok(())
@@ -171,8 +171,8 @@ impl<'a> Document<'a> {
         let text = error.to_string();
         let failure = |reason: &str| Failure::input(format!("{}: line {line}, column {column}: {reason}", self.file));
         match text.split(" at line ").next().unwrap_or_default() {
-            "expected ident" | "expected value" => failure("no JSON value begins here").hint(WANTED),
-            "recursion limit exceeded" => failure("arrays and objects are nested more than 127 deep"),
+            "expected ident" | "expected value" => failure("expected a JSON value").hint(WANTED),
+            "recursion limit exceeded" => failure("arrays and objects are nested more than 127 levels deep"),
             "number out of range" => failure("a number is larger than 1.8e308"),
             reason if reason.starts_with("EOF") => failure("the file ends in the middle of a JSON value"),
             reason if !self.text.trim_start().starts_with(['{', '[']) => failure(reason).hint(WANTED),
@@ -277,7 +277,9 @@ mod tests {
         }
         assert_eq!(array("{\"name\": \"b\"}\n").unwrap(), expected[1..]);
         let failure = object("{\"name\": \"a\"}\n{\"name\": \"b\"}").unwrap_err();
-        assert!(failure.message.contains("line 2, column 1: ") && failure.message.contains("JSON Lines need --key"));
+        assert!(
+            failure.message.contains("line 2, column 1: ") && failure.message.contains("JSON Lines requires --key")
+        );
     }
 
     #[test]
@@ -285,7 +287,7 @@ mod tests {
         let entries = array(r#"[{"name": 7}, {"name": 12345678901234567890123}, {"name": -1.50}]"#).unwrap();
         let keys: Vec<&str> = entries.iter().map(|(key, _)| key.as_str()).collect();
         assert_eq!(keys, ["7", "12345678901234567890123", "-1.50"]);
-        assert!(message(array(r#"[{"name": 7}, {"name": "7"}]"#)).contains("already in line 1"));
+        assert!(message(array(r#"[{"name": 7}, {"name": "7"}]"#)).contains("already defined on line 1"));
     }
 
     #[test]

@@ -129,7 +129,7 @@ handlers! {
         Drain(_) => lifecycle::drain(state).await,
         Reload(_) => lifecycle::reload(state).await?,
         RestoreSnapshot(request) => {
-            let file = file.ok_or_else(|| ApiError::input("the request has no snapshot"))?;
+            let file = file.ok_or_else(|| ApiError::input("the request does not contain a snapshot"))?;
             snapshot::restore(state, request, file).await?
         },
     }

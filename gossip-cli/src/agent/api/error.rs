@@ -86,7 +86,7 @@ impl From<Invalid> for ApiError {
 }
 
 /// The hint for a request that a draining agent refuses.
-const AFTER_RESTART: &str = "nothing was changed: try again at another member, or after this agent's restart";
+const AFTER_RESTART: &str = "nothing was changed: try another member, or try again after this agent has restarted";
 
 fn leaving(message: impl Display) -> ApiError {
     let failure = Failure::failed(message).hint(AFTER_RESTART).of_kind(Kind::Leaving);
@@ -103,8 +103,8 @@ pub(super) fn of_long_value(handle: &Handle<SocketAddr>, longest_body: usize) ->
 
 fn too_large(message: String) -> ApiError {
     ApiError::input(message).with_status(StatusCode::PAYLOAD_TOO_LARGE).hint(
-        "split it, store its location instead, or raise kv.max_value in the configuration of every member; if the \
-         limit is below that setting, raise extra.memory",
+        "split the value, store it elsewhere and write its location, or raise kv.max_value in the configuration of \
+         every member; if the limit is below that setting, raise extra.memory",
     )
 }
 
@@ -112,33 +112,38 @@ fn too_large(message: String) -> ApiError {
 pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
     let message = format!("the key {key:?}: {error}");
     match error {
-        KvError::NotFound => {
-            ApiError::not_found(format!("no key {key:?}"))
-                .hint("`gossip list` shows the keys that this agent knows; an agreed key needs --agreed, and an own key --own")
-        }
+        KvError::NotFound => ApiError::not_found(format!("no key {key:?}")).hint(
+            "`gossip list` shows the keys known to this agent; use --agreed for an agreed key, or --own for an own key",
+        ),
         KvError::TooLarge { .. } => too_large(message),
         KvError::ReservedKey => {
             ApiError::input(message).hint("@NAME/KEY is a member's own key; to write your own, use --own KEY")
         }
         KvError::NotOwner => ApiError::input(message).hint(
-            "only the member itself can write its own keys; others can delete them after `gossip leave` or `gossip force-leave`",
+            "only a member itself can write its own keys; other members can delete them after `gossip leave` or \
+             `gossip force-leave`",
         ),
         KvError::InvalidKey => ApiError::input(message).hint("a key is at most 255 bytes long"),
-        KvError::NotOwnKey => ApiError::input(message).hint("write an own key with --own, or give a shared key a time"),
+        KvError::NotOwnKey => {
+            ApiError::input(message).hint("use --own to write an own key, or give the shared key a fixed expiry time")
+        }
         KvError::Full { .. } => ApiError::failed(message).hint(
-            "delete keys, or raise kv.max_entries in the configuration of every member; `gossip status` says if \
+            "delete keys, or raise kv.max_entries in the configuration of every member; `gossip status` shows whether \
              extra.memory or deleted counters are the cause",
         ),
         KvError::OverBudget { .. } => ApiError::failed(message).hint(
-            "delete keys, or raise extra.memory in the agent's configuration; `gossip status` says if deleted \
+            "delete keys, or raise extra.memory in the agent's configuration; `gossip status` shows whether deleted \
              counters are the cause",
         ),
-        KvError::TooFewMembers { .. } => ApiError::failed(format!("nothing was written: {message}"))
-            .hint("`gossip members` shows who is alive; --wait all and --wait majority count only those"),
-        KvError::TooManyAwaited { .. } => ApiError::failed(format!("nothing was written: {message}"))
-            .hint("try again when other writes are acknowledged, or raise kv.max_awaited in the agent's configuration"),
+        KvError::TooFewMembers { .. } => ApiError::failed(format!("nothing was written: {message}")).hint(
+            "`gossip members` shows which members are alive; --wait all and --wait majority count only live members",
+        ),
+        KvError::TooManyAwaited { .. } => ApiError::failed(format!("nothing was written: {message}")).hint(
+            "try again once pending writes have been acknowledged, or raise kv.max_awaited in the agent's \
+             configuration",
+        ),
         KvError::OnlyPlain => ApiError::input(message).hint("use a shared key for counters, sets and other types"),
-        KvError::TooDeep => ApiError::input(message).hint("use --field fewer times"),
+        KvError::TooDeep => ApiError::input(message).hint("reduce the nesting depth by using fewer --field options"),
         KvError::Leaving => leaving(message),
         KvError::Disabled => ApiError::failed(message).hint("set kv.enabled in the agent's configuration"),
         _ => ApiError::failed(message),
@@ -148,14 +153,14 @@ pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
 /// The error for a message that was sent, but whose coverage cannot be measured.
 pub(super) fn of_survey(version: &str, error: BroadcastError) -> ApiError {
     let why = match error {
-        BroadcastError::Busy { .. } => "the coverage of too many other messages is being measured".to_owned(),
+        BroadcastError::Busy { .. } => "too many coverage measurements are in progress".to_owned(),
         other => other.to_string(),
     };
     let failure = Failure::unacknowledged(format!("published as {version}, but its coverage is unknown: {why}"));
-    ApiError::from(
-        failure
-            .hint("it goes on spreading, so do not publish it again; use --wait-coverage for fewer messages at a time"),
-    )
+    ApiError::from(failure.hint(
+        "it goes on spreading in the background, so do not publish it again; use --wait-coverage for fewer messages \
+         at a time",
+    ))
 }
 
 /// The error for a message that cannot be taken back.
@@ -172,16 +177,16 @@ pub(super) fn of_cancel(version: &str, error: BroadcastError) -> ApiError {
 pub(super) fn of_message(error: BroadcastError) -> ApiError {
     let message = format!("cannot publish: {error}");
     match error {
-        BroadcastError::TooLarge { .. } => ApiError::input(message)
-            .with_status(StatusCode::PAYLOAD_TOO_LARGE)
-            .hint("an ordered message must fit one datagram; others may take half of broadcast.bulk_bytes"),
+        BroadcastError::TooLarge { .. } => ApiError::input(message).with_status(StatusCode::PAYLOAD_TOO_LARGE).hint(
+            "an ordered message must fit in one datagram; other messages can be up to half of broadcast.bulk_bytes",
+        ),
         BroadcastError::KeyLength | BroadcastError::TopicLength => ApiError::input(message),
         BroadcastError::ReservedTopic => {
             ApiError::input(message).hint("topics that begin with a zero byte are reserved: choose another one")
         }
         BroadcastError::Busy { retry_after } => ApiError::from(Failure::busy(message))
             .with_status(StatusCode::SERVICE_UNAVAILABLE)
-            .hint(format!("nothing was sent: try again in {} ms, or publish less at a time", retry_after.as_millis())),
+            .hint(format!("nothing was sent: try again in {} ms, or publish at a lower rate", retry_after.as_millis())),
         BroadcastError::Leaving => leaving(message),
         BroadcastError::Disabled => {
             ApiError::failed(message).hint("set broadcast.enabled in the agent's configuration")
@@ -192,7 +197,16 @@ pub(super) fn of_message(error: BroadcastError) -> ApiError {
 
 #[cfg(test)]
 mod tests {
+    use gossip_api::current::{GetKey, Request as _};
+
     use super::*;
+
+    #[test]
+    fn the_unknown_parameter_error_keeps_the_wording_that_python_clients_match() {
+        let invalid = GetKey::decode("key=k&colour=red", b"").unwrap_err();
+        assert_eq!(invalid.unknown_field(), Some("colour"));
+        assert_eq!(ApiError::from(invalid).body()["error"], "unknown parameter `colour`");
+    }
 
     #[test]
     fn clients_can_tell_that_the_agent_is_leaving() {

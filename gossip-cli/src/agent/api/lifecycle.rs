@@ -65,7 +65,7 @@ pub(super) fn liveness(state: &State) -> Result<Probe, ApiError> {
 pub(super) fn readiness(state: &State) -> Result<Probe, ApiError> {
     match (state.mesh.phase(), state.mesh.awaited().first()) {
         (Phase::Ready, _) => Ok(probe(Phase::Ready)),
-        (_, Some(awaited)) => Err(unavailable(&format!("this agent is not ready: it waits for {awaited}"))),
+        (_, Some(awaited)) => Err(unavailable(&format!("this agent is not ready: it is waiting for {awaited}"))),
         (phase, None) => Err(unavailable(&format!("this agent is not ready: it is {}", phase.name()))),
     }
 }

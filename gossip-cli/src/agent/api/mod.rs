@@ -2,7 +2,7 @@
 //!
 //! `gossip-api` declares the routes and their types, and `dispatch` names the handler of each.
 //!
-//! Three rules keep clients from exhausting the agent, and `.ci/exhaustion` checks them for every route:
+//! Three rules keep clients from exhausting the agent, and `system-tests/exhaustion` checks them for every route:
 //!
 //! - A response that is streamed holds a bounded number of bytes (`http::pipe`).
 //! - Large request bodies wait for a memory budget (`uploads`).

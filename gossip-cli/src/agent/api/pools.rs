@@ -56,12 +56,12 @@ async fn write_order(to: &mut Writer<PoolOrder>, worker: u32, order: Order) {
 pub(super) async fn update(state: &State, request: UpdatePool) -> Result<Pool, ApiError> {
     let pool = find(state, &request.pool)?;
     if request.workers.len() > MAX_WORKERS {
-        return Err(ApiError::input(format!("a pool may have {MAX_WORKERS} workers")));
+        return Err(ApiError::input(format!("a pool can have at most {MAX_WORKERS} workers")));
     }
     let mut workers = BTreeMap::new();
     for worker in &request.workers {
         if workers.insert(worker.worker, read_worker(worker)?).is_some() {
-            return Err(ApiError::input(format!("two workers have the number {}", worker.worker)));
+            return Err(ApiError::input(format!("duplicate worker number {}", worker.worker)));
         }
     }
 
@@ -75,14 +75,16 @@ pub(super) async fn update(state: &State, request: UpdatePool) -> Result<Pool, A
         Ok(()) => Ok(filled!(Pool { pool: request.pool })),
         Err(PoolError::Closed) => Err(closed(&request.pool)),
         Err(PoolError::Advert(error)) => Err(of_key("work", error)),
-        Err(error) => Err(ApiError::input(error.to_string()).hint("stop another worker, or start a further member")),
+        Err(error) => {
+            Err(ApiError::input(error.to_string()).hint("stop another worker, or start an additional member"))
+        }
     }
 }
 
 fn read_worker(worker: &api::PoolWorker) -> Result<PoolWorker, ApiError> {
     let runs = worker.runs.iter().map(|text| Ticket::parse(text)).collect::<Option<_>>().ok_or_else(|| {
         ApiError::input(format!("worker {} has an invalid ticket", worker.worker))
-            .hint("pass `ticket` of the event `run`")
+            .hint("pass the `ticket` field of the `run` event")
     })?;
     Ok(filled!(PoolWorker {
         skills: worker_skills(&worker.can)?,
@@ -100,5 +102,6 @@ pub(super) fn find(state: &State, id: &str) -> Result<u64, ApiError> {
 }
 
 fn closed(id: &str) -> ApiError {
-    ApiError::not_found(format!("the pool {id:?} is not open")).hint("open a new one, and name the runs that go on")
+    ApiError::not_found(format!("the pool {id:?} is not open"))
+        .hint("open a new pool, and list the runs that are still in progress")
 }

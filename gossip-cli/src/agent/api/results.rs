@@ -66,8 +66,9 @@ pub(super) fn watch(state: &State, request: WatchResults) -> Stream<ResultEvent>
 /// Adds tasks to a stream, and removes others.
 pub(super) async fn update(state: &State, request: UpdateResults) -> Result<ResultStream, ApiError> {
     let stream = request.stream.clone();
-    let ended =
-        || ApiError::not_found(format!("no stream `{stream:.80}` is open")).hint("open one by POST /v1/tasks/results");
+    let ended = || {
+        ApiError::not_found(format!("no stream `{stream:.80}` is open")).hint("open one with POST /v1/tasks/results")
+    };
     let session = state.results.find(&stream).ok_or_else(ended)?;
     session.send(request).await.map_err(|_| ended())?;
     Ok(filled!(ResultStream { stream }))
@@ -128,7 +129,8 @@ impl Session {
     fn start_follower(&mut self, task: String) -> Result<(), ApiError> {
         let partial = TaskId::partial(&task).filter(|_| task.len() <= MAX_ID_LEN).ok_or_else(|| unknown(&task))?;
         let permit = Arc::clone(&self.room).try_acquire_owned().map_err(|_| {
-            Failure::busy(format!("the agent's clients await {MAX_AWAITED} tasks")).hint("poll GET /v1/tasks/show")
+            Failure::busy(format!("this agent's clients are already waiting for the maximum of {MAX_AWAITED} tasks"))
+                .hint("poll GET /v1/tasks/show")
         })?;
 
         let source = Arc::clone(&self.source);

@@ -111,6 +111,6 @@ fn refused(task: &str, error: RunError) -> ApiError {
             ApiError::input(format!("the result is longer than {max} bytes, so the run has failed"))
                 .with_status(StatusCode::PAYLOAD_TOO_LARGE)
         }
-        _ => ApiError::not_found(format!("the task {task} does not run here")).hint("perhaps it was stopped"),
+        _ => ApiError::not_found(format!("the task {task} does not run here")).hint("it may have been stopped"),
     }
 }

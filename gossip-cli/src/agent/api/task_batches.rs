@@ -90,7 +90,7 @@ pub(super) fn checked_count(count: usize) -> Result<usize, ApiError> {
 /// The line for a task that was refused, or that comes `after` places behind the one that was.
 fn refused(first: &Failure, (after, index): (usize, usize)) -> Line {
     let Failure { code, message, hint, kind } = match after > 0 && first.code != Code::Busy {
-        true => Failure::failed("an earlier task of the request was refused"),
+        true => Failure::failed("an earlier task in the request was rejected"),
         false => first.clone(),
     };
     let line =

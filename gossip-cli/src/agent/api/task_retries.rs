@@ -16,9 +16,8 @@ pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiE
     match record(state, id)?.outcome() {
         None => return Err(ApiError::failed(format!("{task} has not ended yet"))),
         Some(Outcome::Done) => {
-            return Err(
-                ApiError::failed(format!("{task} is done")).hint("its input is no longer kept: submit it again")
-            );
+            return Err(ApiError::failed(format!("{task} is done"))
+                .hint("its input is no longer stored: submit the task again"));
         }
         Some(_) => {}
     }
@@ -48,14 +47,14 @@ async fn fetch_retry(state: &State, task: TaskId, retry: TaskId) -> Result<TaskI
         }
     }
     Err(ApiError::failed(format!("{task} was retried as {retry}, which is no longer known"))
-        .hint("most likely it is done, and was forgotten after an hour; to repeat the work, submit it again"))
+        .hint("it most likely succeeded and was removed after an hour; to repeat the work, submit it again"))
 }
 
 async fn submit_again(state: &State, id: TaskId) -> Result<api::Task, ApiError> {
     let failed = record(state, id)?;
     if failed.task.needs_permit && failed.starts == 0 && failed.outcome() == Some(Outcome::Failed) {
-        return Err(ApiError::failed(format!("{id} repeats another task with the same idempotency key"))
-            .hint(format!("`gossip task result {id}` names that one")));
+        return Err(ApiError::failed(format!("{id} is a duplicate of another task with the same idempotency key"))
+            .hint(format!("`gossip task result {id}` shows the id of the original task")));
     }
     let extras = failed.extras.for_retry_of(id);
     let shown = enqueue(state, Submission::from_parts(failed.task, extras).first_attempt()).await?;

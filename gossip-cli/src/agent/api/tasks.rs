@@ -28,12 +28,15 @@ use crate::exit::{Failure, Kind};
 use crate::{digits, task};
 
 /// Reasons why a task is not safe.
-const LATE: &str = "not all copies were made in time";
-pub(super) const STOPPED: &str = "the agent stopped before all copies were made";
+const LATE: &str = "replication to other members timed out";
+pub(super) const STOPPED: &str = "the agent stopped before the task was fully replicated";
 /// Inputs and results up to this length are shown in one piece.
 const SHORT: usize = 64 << 10;
 /// Interval at which a client that watches a task of another member gets its state.
 pub(super) const REFRESH: Duration = Duration::from_secs(1);
+/// Released Python clients and the CLI detect an evicted result by this phrase at the end of the error message. Do not
+/// reword it, and do not append to the message.
+const RESULT_IS_GONE: &str = "its result is gone";
 
 /// Submits a task, and answers once it is safe.
 pub(super) async fn submit(state: &State, body: SubmitTask) -> Result<api::Task, ApiError> {
@@ -68,13 +71,14 @@ pub(super) fn submission_of(state: &State, body: SubmitTask) -> Result<Submissio
     task.check()?;
     if body.once && state.committee.may_miss_committee() {
         return Err(ApiError::failed(
-            "this agent has refused keys, and knows no committee that could permit the start",
+            "this agent has refused keys because of a limit, and knows of no committee that could authorise the task \
+             to start",
         )
-        .hint("use another member; `gossip status` says how to make room"));
+        .hint("use another member; `gossip status` shows how to free up space"));
     }
     if body.once && state.committee.inspect(|layer, _| layer.seats().is_empty()) {
-        return Err(ApiError::failed("there is no committee, which has to permit the start")
-            .hint("create one with `gossip committee NAME NAME NAME`, best with three or five members"));
+        return Err(ApiError::failed("there is no committee, but a task that runs at most once requires one")
+            .hint("create one with `gossip committee NAME NAME NAME`, preferably with three or five members"));
     }
     Ok(task)
 }
@@ -125,24 +129,27 @@ pub(super) fn not_safe(error: &gossip_mesh::Error) -> String {
 pub(super) fn unsafe_task(id: TaskId, problem: &str) -> Failure {
     // Released commands read the id from this text.
     Failure::unacknowledged(format!("submitted as {id}, but {problem}"))
-        .hint("the task runs all the same: `gossip tasks --json` shows its copies")
+        .hint("the task will still run: `gossip tasks --json` shows its copies")
         .of_kind(Kind::TaskNotSafe(id.to_string()))
 }
 
 pub(super) fn stopping() -> ApiError {
-    busy("the agent is stopping", "try again after its restart")
+    busy("the agent is stopping", "try again after it has restarted")
 }
 
 pub(super) fn refused(error: SubmitError) -> ApiError {
     match error {
-        SubmitError::TooLarge { .. } => ApiError::input(error)
-            .with_status(StatusCode::PAYLOAD_TOO_LARGE)
-            .hint("store the data elsewhere, and submit its location; the limit is tasks.max_payload, and a twelfth of tasks.max_bytes"),
-        SubmitError::TooMany { .. } => busy(error, "try again when some tasks have ended, or raise tasks.max_tasks"),
-        SubmitError::TooManyDelayed { .. } => busy(error, "try again when some are due, or raise tasks.max_delayed"),
+        SubmitError::TooLarge { .. } => ApiError::input(error).with_status(StatusCode::PAYLOAD_TOO_LARGE).hint(
+            "store the data elsewhere, and submit its location; the size is limited by tasks.max_payload and by one \
+             twelfth of tasks.max_bytes",
+        ),
+        SubmitError::TooMany { .. } => busy(error, "try again when some tasks have finished, or raise tasks.max_tasks"),
+        SubmitError::TooManyDelayed { .. } => {
+            busy(error, "try again when some delayed tasks have become due, or raise tasks.max_delayed")
+        }
         SubmitError::KeyInUse { .. } => ApiError::from(Failure::changed(error))
-            .hint("nothing was submitted: give each job a key of its own, such as SKILL/KEY"),
-        _ => busy(error, "try again when some tasks have ended, or raise tasks.max_bytes"),
+            .hint("nothing was submitted: give each job a unique key, such as SKILL/KEY"),
+        _ => busy(error, "try again when some tasks have finished, or raise tasks.max_bytes"),
     }
 }
 
@@ -383,23 +390,26 @@ pub(super) fn not_found(queue: &Queue, id: TaskId) -> ApiError {
     }
     let error = unknown(&id.to_string());
     if queue.inspect(|view| view.is_in_doubt(id)) {
-        return error.hint("it may exist: this agent is still joining, or other members have not answered");
+        return error.hint("the task may exist: this agent is still joining, or other members have not responded");
     }
     error
 }
 
 /// The error for a task whose result was dropped.
 pub(super) fn result_gone(id: TaskId, receipt: &gossip_tasks::Record) -> ApiError {
-    let message = format!("{id} has ended as {}, but its result is gone", crate::agent::tasks::state(receipt));
+    let message = result_gone_message(id, crate::agent::tasks::state(receipt));
     // Clients resubmit a task that is not found. With a user-supplied idempotency key, they would loop forever.
     let error = if receipt.is_bound_by_key() { ApiError::failed(message) } else { ApiError::not_found(message) };
-    error.hint("it was dropped for lack of memory: take large results sooner, or raise tasks.max_bytes")
+    error.hint("the result was evicted to free memory: fetch large results sooner, or raise tasks.max_bytes")
+}
+
+fn result_gone_message(id: TaskId, state: api::TaskState) -> String {
+    format!("{id} has ended as {state}, but {RESULT_IS_GONE}")
 }
 
 pub(super) fn unknown(text: &str) -> ApiError {
-    ApiError::not_found(format!("no task {text:?} is known")).hint(
-        "`gossip tasks` lists those of this agent; finished tasks are forgotten after an hour, failed ones after a day",
-    )
+    ApiError::not_found(format!("no task {text:?} is known"))
+        .hint("`gossip tasks` lists this agent's tasks; finished tasks are kept for an hour, and failed ones for a day")
 }
 
 /// A task, and its result if it has ended.
@@ -415,4 +425,15 @@ fn current(queue: &Queue, id: TaskId, workloads: &Workloads) -> Option<(api::Tas
 
 pub(super) fn show_task(queue: &Queue, id: TaskId) -> Result<api::Task, ApiError> {
     queue.inspect(|view| row_with(view, id, &Workloads::new())).ok_or_else(|| unknown(&id.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn result_gone_message_ends_with_the_phrase_that_python_matches() {
+        let id = TaskId::partial("00000000.1.t1").unwrap();
+        assert!(result_gone_message(id, api::TaskState::Done).ends_with("its result is gone"));
+    }
 }

@@ -24,7 +24,8 @@ pub(super) async fn rate(state: &State, RateTask { task, verdict }: RateTask) ->
     let id = locate(&state.tasks, &task).await?;
     let worker = state.tasks.rate(id, judged).await.map_err(|error| match error {
         RateError::Unknown => unknown(&task),
-        _ => ApiError::failed(format!("{task}: {error}")).hint("failures count against a worker without a verdict"),
+        _ => ApiError::failed(format!("{task}: {error}"))
+            .hint("a failed task counts against its worker automatically, so it does not need a rating"),
     })?;
     let score = rounded(state.mesh.trust(worker).value);
     let worker = state.handle.inspect(|node, _| name_of(&node.members(), worker));

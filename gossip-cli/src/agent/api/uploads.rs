@@ -79,7 +79,7 @@ impl Uploads {
             tokio::time::timeout(QUEUE_TIMEOUT, reservation.grow_to(len)).await.map_err(|_| {
                 busy(
                     "other large inputs are waiting for memory",
-                    "try again when some tasks have ended, or raise tasks.max_bytes",
+                    "try again when some tasks have finished, or raise tasks.max_bytes",
                 )
             })?;
         }
@@ -89,7 +89,7 @@ impl Uploads {
     /// Waits until no other snapshot is in memory.
     pub(super) async fn admit_snapshot(&self) -> Result<OwnedMutexGuard<()>, ApiError> {
         let turn = tokio::time::timeout(QUEUE_TIMEOUT, Arc::clone(&self.snapshots).lock_owned()).await;
-        turn.map_err(|_| busy("another snapshot is being saved or restored", "try again when it is done"))
+        turn.map_err(|_| busy("another snapshot is being saved or restored", "try again when that has finished"))
     }
 }
 

@@ -61,7 +61,7 @@ impl Job {
             End::Exited(status) => (Outcome::Failed, format!("failed on a {kind} event: {status}")),
             End::TimedOut => (Outcome::TimedOut, format!("was killed: it took longer than {limit:?}")),
             End::TooLong => (Outcome::Failed, "was killed: its output is too long".into()),
-            End::Unknown(error) => (Outcome::Failed, format!("cannot be waited for: {error}")),
+            End::Unknown(error) => (Outcome::Failed, format!("could not be waited for: {error}")),
         };
         tracing::warn!("the handler `{command}` {problem}");
         (outcome, output)

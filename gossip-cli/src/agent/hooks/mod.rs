@@ -123,7 +123,7 @@ impl Task {
         };
         if tokio::time::timeout(SHUTDOWN_TIMEOUT, drained).await.is_err() {
             let left = self.waiting.len() + self.running.len();
-            tracing::warn!("{left} handlers were stopped or did not run, because the agent ends");
+            tracing::warn!("{left} handlers were stopped or skipped because the agent is shutting down");
         }
     }
 
@@ -135,7 +135,10 @@ impl Task {
             }
             self.counts.drop_one();
             if self.dropped == 0 {
-                tracing::warn!("handlers are too slow: {} events wait, further ones are dropped", self.waiting.len());
+                tracing::warn!(
+                    "handlers are too slow: {} events are queued, and new events are being dropped",
+                    self.waiting.len()
+                );
             }
             self.dropped += 1;
         }
@@ -159,7 +162,7 @@ impl Task {
     fn ended(&self, ended: Result<Outcome, tokio::task::JoinError>) {
         match ended {
             Ok(outcome) => self.counts.end(outcome),
-            Err(error) => tracing::error!("the task of a handler failed: {error}"),
+            Err(error) => tracing::error!("a handler task failed: {error}"),
         }
     }
 }

@@ -20,7 +20,7 @@ impl QueryRule {
             let rule = Self::parse(text, flag)?;
             if rules.iter().any(|other| other.name == rule.name) {
                 return Err(Failure::input(format!(
-                    "{flag} {text:?}: the queries named `{}` already have a command",
+                    "{flag} {text:?}: the query `{}` already has a command",
                     rule.name
                 ))
                 .hint("use one command for each name"));
@@ -34,7 +34,7 @@ impl QueryRule {
         let (name, command) = split_assignment(text).unwrap_or_default();
         if name.is_empty() || command.trim().is_empty() {
             return Err(Failure::input(format!("{flag} {text:?}: the name or the command is missing"))
-                .hint("write NAME=CMD, such as uptime=uptime"));
+                .hint("use NAME=CMD, such as uptime=uptime"));
         }
         gossip_mesh::queries::check_name(name).map_err(|error| failure(error).prefixed(&format!("{flag}: ")))?;
         Ok(Self { name: name.to_string(), command: command.to_string() })

@@ -36,7 +36,7 @@ impl Rule {
         };
         if command.trim().is_empty() {
             return Err(Failure::input(format!("{flag} {text:?}: the command is missing"))
-                .hint("write CMD or KIND[,KIND]=CMD, such as member=/etc/gossip/on-member"));
+                .hint("use CMD or KIND[,KIND]=CMD, such as member=/etc/gossip/on-member"));
         }
         Ok(Self { kinds, command: command.to_string() })
     }
@@ -55,7 +55,7 @@ fn kinds(list: &str, text: &str, flag: &str) -> Result<Vec<EventKind>, Failure> 
     let named = |name| {
         EventKind::named(name).ok_or_else(|| {
             Failure::input(format!("{flag} {text:?}: `{name}` is not a kind of event")).hint(format!(
-                "the kinds are {}; to set a variable for the command, write `env {list}=...`",
+                "valid kinds are {}; to set an environment variable for the command, use `env {list}=...`",
                 EventKind::names()
             ))
         })

@@ -59,7 +59,7 @@ impl Recorder {
         let Some(folder) = &self.folder else { return };
         let bytes = serde_json::to_vec(&self.report()).unwrap_or_default();
         if let Err(error) = gossip_store::report::write(folder, &bytes) {
-            tracing::warn!("{error}; `gossip report` may forget these hours");
+            tracing::warn!("{error}; recent hours may be missing from `gossip report` after a restart");
         }
     }
 
@@ -139,5 +139,8 @@ fn add_times(counters: &mut Counters, name: &str, count: u64, sum: Duration, wit
 /// Reads the report of the last run. Nothing depends on it, so damage does not keep the agent from starting.
 fn read(folder: &Path) -> Report {
     let read = gossip_store::report::read(folder, |bytes| serde_json::from_slice(bytes));
-    read.inspect_err(|error| tracing::warn!("{error}; `gossip report` begins anew")).ok().flatten().unwrap_or_default()
+    read.inspect_err(|error| tracing::warn!("{error}; `gossip report` starts with an empty history"))
+        .ok()
+        .flatten()
+        .unwrap_or_default()
 }

@@ -43,8 +43,8 @@ fn value(entry: &Agreed) -> Vec<u8> {
 fn version(text: Option<&str>) -> Result<Option<u64>, Failure> {
     let read = |text: &str| {
         text.parse().map_err(|_| {
-            Failure::input(format!("`{text}` is not the version of an agreed key"))
-                .hint("it is a whole number: `gossip get --agreed KEY --json` shows it")
+            Failure::input(format!("`{text}` is not a valid version for an agreed key"))
+                .hint("the version is a whole number; run `gossip get --agreed KEY --json` to see it")
         })
     };
     text.map(read).transpose()

@@ -136,14 +136,14 @@ impl Wish<'_> {
                         return Err(self.held_by(&other));
                     }
                     if holder.replace(other.clone()).is_none() {
-                        self.note(&format!("{other} has it"));
+                        self.note(&format!("currently held by {other}"));
                     }
                 }
                 ClaimLine::Timeout => {
                     return Err(match (holder, self.mode().await) {
                         (_, Some(Mode::ReadOnly)) => Failure::unacknowledged(NO_MAJORITY).hint(WHO_IS_MISSING),
                         (Some(holder), _) => self.held_by(holder),
-                        (None, _) => Failure::unacknowledged("the committee has not decided in time"),
+                        (None, _) => Failure::unacknowledged("the committee did not reach a decision in time"),
                     });
                 }
                 ClaimLine::Lost { stopping: true, .. } => return Err(Failure::failed("the agent has stopped")),
@@ -160,16 +160,20 @@ impl Wish<'_> {
 
     fn held_by(&self, holder: &str) -> Failure {
         Failure::busy(format!("the lock {:?} is still held by {holder}", self.name))
-            .hint("`gossip locks` shows who waits; --timeout sets how long")
+            .hint("run `gossip locks` to see who is waiting; use --timeout to wait longer")
     }
 
     /// The error for a lock that was lost. It names the local agent or the majority.
     pub(super) async fn lost(&self, has_agent_stopped: bool) -> Failure {
         let cause = if has_agent_stopped {
-            Failure::failed("the local agent has stopped").hint("only a running agent renews a lock: see its log")
+            Failure::failed("the local agent has stopped")
+                .hint("a lock is renewed only while the agent is running; check the agent's log")
         } else if self.mode().await.is_some() {
-            Failure::failed("the agent did not reach a majority of the committee in time, or a restore replaced it")
-                .hint(WHO_IS_MISSING)
+            Failure::failed(
+                "the agent did not reach a majority of the committee in time, or the \
+                 committee was replaced by a restore",
+            )
+            .hint(WHO_IS_MISSING)
         } else {
             silent()
         };
@@ -182,9 +186,9 @@ impl Wish<'_> {
     }
 }
 
-const NO_MAJORITY: &str = "this agent does not reach a majority of the committee";
-const WHO_IS_MISSING: &str = "`gossip committee` shows who is missing";
+const NO_MAJORITY: &str = "this agent cannot reach a majority of the committee";
+const WHO_IS_MISSING: &str = "run `gossip committee` to see which members are unavailable";
 
 fn silent() -> Failure {
-    Failure::failed("the local agent does not answer").hint("it may hang or have stopped: see its log")
+    Failure::failed("the local agent does not answer").hint("it may be hung or may have stopped; check its log")
 }

@@ -48,7 +48,7 @@ pub(in crate::client) async fn elect(client: &Client, args: &ElectArgs, json: bo
         };
         // A renewed lease is no news.
         if token.replace(current) != Some(current) {
-            line.show(json, |_| output::line(&format!("{leader} leads, token {current}")))?;
+            line.show(json, |_| output::line(&format!("{leader} is the leader, token {current}")))?;
         }
     }
     Err(Failure::failed("the agent has stopped"))

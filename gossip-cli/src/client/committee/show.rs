@@ -16,7 +16,7 @@ pub(in crate::client) async fn committee(client: &Client, args: CommitteeArgs, j
     let CommitteeArgs { members, size, tag, byzantine, force, timeout } = args;
     let answer = if members.is_empty() && size.is_none() && tag.is_empty() {
         if byzantine {
-            return Err(Failure::input("--byzantine needs members, --size or --tag"));
+            return Err(Failure::input("--byzantine requires a list of members, --size or --tag"));
         }
         client.call(&GetCommittee).await?
     } else {
@@ -37,13 +37,16 @@ pub(in crate::client) async fn committee(client: &Client, args: CommitteeArgs, j
     };
     if !json && answer.members.is_empty() && has_partial_view(client).await {
         return output::line(
-            "this agent has refused keys, so it cannot tell whether a committee exists: ask another member",
+            "this agent has refused keys, so it cannot tell whether a committee \
+             exists; run the command on another member",
         );
     }
     answer.show(json, print)?;
     if answer.mode == Mode::ReadOnly {
-        return Err(Failure::unacknowledged("too few members of the committee are live, so it is read-only")
-            .hint("it decides again once a majority is back; `gossip status` says if it needs a restore"));
+        return Err(Failure::unacknowledged("the committee is read-only because too few of its members are alive")
+            .hint(
+                "it resumes once a majority is available; run `gossip status` to see whether it needs to be restored",
+            ));
     }
     Ok(())
 }
@@ -58,7 +61,7 @@ async fn size_among(client: &Client, words: &[String]) -> Result<Option<u64>, Fa
 
 fn print(Committee { members, liars, spare, .. }: &Committee) -> Result<(), Failure> {
     if members.is_empty() {
-        return output::line("this cluster has no committee: `gossip committee NAME NAME NAME` founds one");
+        return output::line("this cluster has no committee; run `gossip committee NAME NAME NAME` to create one");
     }
     let row = |member: &CommitteeMember| {
         let seat = match (member.seat, member.wanted) {
@@ -76,7 +79,7 @@ fn print(Committee { members, liars, spare, .. }: &Committee) -> Result<(), Fail
     }
     for Liar { name, height } in liars {
         let name = printable(name);
-        output::warn(&format!("{name} lies: it has signed two votes about decision {height} that exclude each other"));
+        output::warn(&format!("{name} is Byzantine: it signed two conflicting votes for decision {height}"));
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use crate::output;
 /// Puts a text to the vote, and waits for the outcome if that is asked for.
 pub(in crate::client) async fn propose(client: &Client, args: &ProposeArgs, json: bool) -> Result<(), Failure> {
     let Ok(text) = String::from_utf8(file_or_stdin(client, &args.file, Kind::Proposal).await?) else {
-        return Err(Failure::input("the proposal is not text in UTF-8"));
+        return Err(Failure::input("the proposal is not valid UTF-8 text"));
     };
     let (open_ms, timeout_ms) = (Some(millis(args.open)), Some(millis(args.limit.timeout)));
     let (voters, tags) = (args.voter.clone(), args.tag.clone());
@@ -45,7 +45,7 @@ pub(in crate::client) async fn propose(client: &Client, args: &ProposeArgs, json
         return match outcome {
             Outcome::Accepted => Ok(()),
             Outcome::Open => Err(Failure::unacknowledged(format!("proposal {id} is still open"))),
-            _ => Err(Failure::failed(format!("proposal {id} is not accepted"))),
+            _ => Err(Failure::failed(format!("proposal {id} was not accepted"))),
         };
     }
 }

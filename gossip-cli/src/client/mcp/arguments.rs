@@ -36,9 +36,11 @@ pub(super) fn check_types(arguments: &mut JsonObject, tool: &Tool) -> Result<(),
                 (value.is_u64(), "a whole number from 0 to 2^64 - 1")
             }
             Some("number") => (value.is_number(), "a number"),
-            Some("string") => (value.is_string(), "a text"),
+            Some("string") => (value.is_string(), "a string"),
             Some("boolean") => (value.is_boolean(), "true or false"),
-            Some("array") => (value.as_array().is_some_and(|all| all.iter().all(Value::is_string)), "a list of texts"),
+            Some("array") => {
+                (value.as_array().is_some_and(|all| all.iter().all(Value::is_string)), "a list of strings")
+            }
             _ => continue,
         };
         if !fits {
@@ -61,14 +63,14 @@ pub(super) fn milliseconds(seconds: Option<u64>) -> Option<u64> {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Members {
-    /// Only members whose name matches. * stands for any text.
+    /// Only members whose name matches. * is a wildcard.
     pub(super) name: Option<String>,
     /// Only members with all these tags, as KEY=VALUE.
     #[serde(default)]
     pub(super) tags: Vec<String>,
     /// Only members with this skill.
     pub(super) skill: Option<String>,
-    /// Also members that failed or left.
+    /// Include failed and departed members.
     #[serde(default)]
     pub(super) all: bool,
     /// Number of members to skip, for the next page.
@@ -79,7 +81,7 @@ pub(super) struct Members {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ReadKeys {
-    /// Prefix of the keys. An empty text reads all. @NAME/ reads the own keys of the member NAME.
+    /// Key prefix. Empty reads all keys. @NAME/ reads the own keys of member NAME.
     pub(super) prefix: String,
     /// Maximum number of keys. Default 100.
     pub(super) limit: Option<usize>,
@@ -93,14 +95,14 @@ pub(super) struct ReadKeys {
 pub(super) struct WriteKey {
     /// The key, at most 255 bytes.
     pub(super) key: String,
-    /// The new value. Omit it to delete the key. An empty text is a value.
+    /// The new value, which may be empty. Omit it to delete the key.
     pub(super) value: Option<String>,
     /// Write only if the key still has this version, from `read_keys`.
     pub(super) if_version: Option<String>,
-    /// Write only if the key does not exist. It needs a value.
+    /// Write only if the key does not exist. Requires a value.
     #[serde(default)]
     pub(super) if_absent: bool,
-    /// Seconds until the key expires. 0: never.
+    /// Seconds until the key expires. 0 means never.
     pub(super) expires_seconds: Option<u64>,
 }
 
@@ -133,7 +135,7 @@ pub(super) struct ReceiveMessages {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Wait {
-    /// Your skills, to get tasks for them. They last for the session. Default: those named before.
+    /// Skills to receive tasks for, kept for the session. Default: your previous skills.
     #[serde(default)]
     pub(super) skills: Vec<String>,
     /// Seconds to wait: 1 to 50. Default 50.
@@ -143,12 +145,12 @@ pub(super) struct Wait {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Ask {
-    /// Name of the handler, such as `load`.
+    /// Name of the query, such as `load`.
     pub(super) question: String,
-    /// Text for the handlers.
+    /// Input for the query handlers.
     #[serde(default)]
     pub(super) text: String,
-    /// Ask only members with all these tags, as KEY=VALUE.
+    /// Query only members with all these tags, as KEY=VALUE.
     #[serde(default)]
     pub(super) tags: Vec<String>,
     /// Seconds to wait for answers: 1 to 50. Default 5.
@@ -162,7 +164,7 @@ pub(super) struct SubmitTask {
     pub(super) skill: String,
     /// The task's input, for the worker.
     pub(super) text: String,
-    /// Further skills. The worker needs more than 70 % of all.
+    /// Additional skills. The worker must have over 70% of all listed skills.
     #[serde(default)]
     pub(super) more_skills: Vec<String>,
     /// Tags that the worker must have, as KEY=VALUE.
@@ -170,15 +172,15 @@ pub(super) struct SubmitTask {
     pub(super) tags: Vec<String>,
     /// Tasks with the same key go to the same worker.
     pub(super) key: Option<String>,
-    /// Lowest trust score of the worker, from 0 to 1. A new worker has 0.5.
+    /// Minimum worker trust score, from 0 to 1. New workers have 0.5.
     pub(super) min_trust: Option<f64>,
-    /// A try that takes more seconds has failed.
+    /// Time limit for each attempt, in seconds.
     pub(super) timeout_seconds: Option<u64>,
     /// Seconds until the task may start.
     pub(super) delay_seconds: Option<u64>,
-    /// A repeated call with this key returns the first task.
+    /// Repeating a call with this key returns the original task.
     pub(super) idempotency_key: Option<String>,
-    /// Seconds to wait for the result: 0 to 50. Default 0. A later result comes by `wait`.
+    /// Seconds to wait for the result: 0 to 50. Default 0. `wait` returns later results.
     #[serde(default)]
     pub(super) wait_seconds: u64,
 }
@@ -188,10 +190,10 @@ pub(super) struct SubmitTask {
 pub(super) struct ShowTasks {
     /// The task's id. Omit it to list the tasks.
     pub(super) task: Option<String>,
-    /// Number of tasks to skip. With a task: `next_offset` of its long input or result.
+    /// Number of tasks to skip or, with `task`, the `next_offset` of a long input or result.
     #[serde(default)]
     pub(super) offset: usize,
-    /// Seconds to wait for its end: 0 to 50. Default 0.
+    /// Seconds to wait for it to finish: 0 to 50. Default 0.
     #[serde(default)]
     pub(super) wait_seconds: u64,
 }
@@ -208,14 +210,14 @@ pub(super) struct CancelTask {
 pub(super) struct RateTask {
     /// The task's id.
     pub(super) task: String,
-    /// Whether the result is right.
+    /// Whether the result is correct.
     pub(super) good: bool,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TakeTask {
-    /// Your skills. The task needs one of them. They last for the session.
+    /// Your skills, kept for the session. The task will match one of them.
     pub(super) skills: Vec<String>,
     /// Seconds to wait for a task: 1 to 50. Default 1.
     #[serde(default)]
@@ -227,7 +229,7 @@ pub(super) struct TakeTask {
 pub(super) struct ReportProgress {
     /// The task's id.
     pub(super) task: String,
-    /// A text of up to 200 bytes, such as `page 3 of 9`.
+    /// Up to 200 bytes of text, such as `page 3 of 9`.
     pub(super) text: String,
 }
 
@@ -238,21 +240,21 @@ pub(super) struct FinishTask {
     pub(super) task: String,
     /// The result.
     pub(super) result: Option<String>,
-    /// Why the task failed. Another worker may try it.
+    /// Why the task failed. Another worker may retry it.
     pub(super) error: Option<String>,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Health {
-    /// Name of an aggregate, to show it instead.
+    /// Show this aggregate instead.
     pub(super) aggregate: Option<String>,
-    /// Show the aggregate also for each value of this tag.
+    /// Also group the aggregate by this tag.
     pub(super) by: Option<String>,
-    /// Add the report on the last 24 hours.
+    /// Include a report on the last 24 hours.
     #[serde(default)]
     pub(super) report: bool,
-    /// Add the round-trip time to each member.
+    /// Include the round-trip time to each member.
     #[serde(default)]
     pub(super) round_trips: bool,
 }
@@ -262,13 +264,13 @@ pub(super) struct Health {
 pub(super) struct Propose {
     /// The proposal, at most 8192 bytes.
     pub(super) text: String,
-    /// Names of the voters. Without voters and tags: all models, or at a shared agent the committee.
+    /// Voter names. Without voters or tags, all models vote (on a shared agent, the committee).
     #[serde(default)]
     pub(super) voters: Vec<String>,
     /// Members with all these tags vote too, as KEY=VALUE.
     #[serde(default)]
     pub(super) tags: Vec<String>,
-    /// Share of the voters that has to agree, such as 3/4 or 0.75. Default 2/3.
+    /// Fraction of voters that must agree, such as 3/4 or 0.75. Default 2/3.
     pub(super) threshold: Option<String>,
     /// Seconds until it expires. Default: a day.
     pub(super) open_seconds: Option<u64>,
@@ -281,7 +283,7 @@ pub(super) struct Vote {
     pub(super) id: u64,
     /// Whether you agree.
     pub(super) yes: bool,
-    /// Your reason, which all can read. At most 512 bytes.
+    /// Your reason, visible to all. At most 512 bytes.
     #[serde(default)]
     pub(super) reason: String,
 }
@@ -304,12 +306,12 @@ pub(super) struct ReadDecisions {
 pub(super) struct Lock {
     /// Name of the lock.
     pub(super) name: String,
-    /// Your own name, if sub-agents share this session. Callers with the same owner, or none, share the lock.
+    /// Your name, if sub-agents share this session. Callers with the same owner, or none, share the lock.
     pub(super) owner: Option<String>,
-    /// Give the lock back.
+    /// Release the lock.
     #[serde(default)]
     pub(super) release: bool,
-    /// Seconds to wait if it is taken: 0 to 50. Default 0.
+    /// Seconds to wait if it is held: 0 to 50. Default 0.
     #[serde(default)]
     pub(super) wait_seconds: u64,
 }

@@ -15,13 +15,13 @@ const READ_ONLY: [&str; 3] = ["members", "read_keys", "show_tasks"];
 
 /// The uses that the instructions name, each with its tools.
 const USES: [(&str, &[&str]); 7] = [
-    ("See who is there", &["members"]),
+    ("List members", &["members"]),
     ("Share state", &["write_key", "read_keys"]),
-    ("Talk", &["send_message", "publish", "receive_messages"]),
-    ("Hand out and follow work", &["submit_task", "show_tasks"]),
-    ("Do work", &["take_task", "finish_task"]),
-    ("Decide together", &["propose", "vote", "lock"]),
-    ("Do not poll: get whatever comes next", &["wait"]),
+    ("Exchange messages", &["send_message", "publish", "receive_messages"]),
+    ("Submit and track tasks", &["submit_task", "show_tasks"]),
+    ("Work on tasks", &["take_task", "finish_task"]),
+    ("Coordinate", &["propose", "vote", "lock"]),
+    ("Instead of polling, block until the next event", &["wait"]),
 ];
 
 /// The tools that the arguments allow.
@@ -65,7 +65,7 @@ fn shorten(schema: &mut JsonObject) {
 
 /// The instructions for the model. They name only tools that it has.
 pub(super) fn instructions(tools: &ToolRouter<Mesh>) -> String {
-    let mut text = String::from("Tools for a cluster of agents and services that find each other by gossip. ");
+    let mut text = String::from("Tools for a cluster of agents and services that discover each other through gossip. ");
     for (purpose, names) in USES {
         let offered = names.iter().filter(|name| tools.has_route(name));
         let offered: Vec<String> = offered.map(|name| format!("`{name}`")).collect();

@@ -29,7 +29,7 @@ const FOUNDING_TIMEOUT_MS: u64 = 20_000;
 #[tool_router(router = decide_router, vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Puts a text to the vote of some members. `wait` tells them of it, and you of the outcome.",
+        description = "Starts a vote on a proposal. `wait` notifies the voters, and later gives you the outcome.",
         annotations(destructive_hint = false)
     )]
     async fn propose(&self, Parameters(args): Parameters<Propose>) -> CallToolResult {
@@ -37,7 +37,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Votes on an open proposal. A later vote replaces this one, until there is an outcome.",
+        description = "Votes on an open proposal. You can change your vote until it is decided.",
         annotations(destructive_hint = false, idempotent_hint = true)
     )]
     async fn vote(&self, Parameters(args): Parameters<Vote>) -> CallToolResult {
@@ -45,7 +45,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Shows proposals, the newest first, with their outcome, votes and reasons.",
+        description = "Lists proposals, newest first, with their outcome, votes and reasons.",
         annotations(read_only_hint = true)
     )]
     async fn read_decisions(&self, Parameters(args): Parameters<ReadDecisions>) -> CallToolResult {
@@ -84,11 +84,11 @@ impl Mesh {
         }
 
         let obstacle = if is_declared {
-            "the declared one waits for its members"
+            "the declared one waits for its members to join"
         } else if !has_joined {
             "this member has not joined its cluster yet"
         } else if self.agent == Agent::Shared {
-            "the operator of this agent has to found one"
+            "the operator of this agent must create one"
         } else if members.alive <= members.suspect + members.down {
             "this member does not reach most of the cluster"
         } else {
@@ -98,7 +98,7 @@ impl Mesh {
             return self.request(&request).await.map(drop);
         };
         Err(Failure::failed(format!("there is no committee yet: {obstacle}"))
-            .hint("`health` shows more; call again later"))
+            .hint("call `health` for details; try again later"))
     }
 
     /// MCP sessions exit often, and frequently together, so they get seats only if no member has a data directory.
@@ -144,8 +144,8 @@ impl Mesh {
         };
         let earlier = before.votes.iter().find(|ballot| ballot.member == me).and_then(|ballot| ballot.vote);
         let note = match earlier {
-            Some(earlier) => format!("The vote is counted. It replaces the earlier {earlier} of this member."),
-            None => "The vote is counted.".into(),
+            Some(earlier) => format!("Your vote was recorded. It replaces this member's earlier vote ({earlier})."),
+            None => "Your vote was recorded.".into(),
         };
         Ok((note, voted.json))
     }
@@ -161,10 +161,10 @@ fn check_voter(decision: &Decision, me: &str) -> Result<(), Failure> {
     let Decision { id, outcome, .. } = decision;
     if !decision.votes.iter().any(|ballot| ballot.member == me) {
         return Err(Failure::failed(format!("this member may not vote on proposal {id}: it is not one of the voters"))
-            .hint("`read_decisions` shows them"));
+            .hint("`read_decisions` lists the voters"));
     }
     if *outcome != api::Outcome::Open {
-        return Err(Failure::failed(format!("proposal {id} is {outcome} already, so the vote does not count"))
+        return Err(Failure::failed(format!("proposal {id} was {outcome} already, so the vote does not count"))
             .hint("if the reason matters, tell the proposer with `send_message`"));
     }
     Ok(())

@@ -39,7 +39,8 @@ pub(super) struct LockKey {
 #[tool_router(router = lock_router, vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Takes a lock that one client in the cluster has at a time, until you release it or your session ends. Call again to check that you still have it.",
+        description = "Acquires an exclusive cluster-wide lock, held until you release it or your session ends. Call \
+                       again to check that you still hold it.",
         annotations(destructive_hint = false, idempotent_hint = true)
     )]
     async fn lock(&self, call: RequestContext<RoleServer>, Parameters(args): Parameters<Lock>) -> CallToolResult {
@@ -62,19 +63,20 @@ impl Mesh {
         drop(locks);
 
         match token {
-            Some(None) => Err(Failure::failed("the lock was lost, so another client may have had it meanwhile")
-                .hint("check your work, and take the lock again")),
+            Some(None) => Err(Failure::failed("the lock was lost, so another client may have held it in the meantime")
+                .hint("check your work, and acquire the lock again")),
             Some(token) if release => {
                 // Otherwise the next caller could still find the lock held.
                 _ = timeout(RELEASE_TIMEOUT, self.await_release(&[(key.name.clone(), token)])).await;
-                Ok(("The lock is released.".into(), state(&key, None)))
+                Ok(("The lock was released.".into(), state(&key, None)))
             }
             Some(token) => {
                 self.check_single_committee().await?;
-                Ok(("You still have the lock.".into(), state(&key, token)))
+                Ok(("You still hold the lock.".into(), state(&key, token)))
             }
-            None if release => Err(Failure::input("you do not have this lock").hint(
-                "give the `owner` that took it; a lock ends with its session, so the client must keep one session open",
+            None if release => Err(Failure::input("you do not hold this lock").hint(
+                "pass the `owner` that acquired it; a lock is released when its session ends, so the client must keep \
+                 one session open",
             )),
             None => self.acquire(call, key, deadline(wait_seconds)).await,
         }
@@ -93,7 +95,7 @@ impl Mesh {
             Ok(grant) => grant,
             Err(failure) if failure.code == Code::Busy && self.has_other_owner(&key).await => {
                 return Err(
-                    failure.hint("another `owner` in this session has it; `wait_seconds` sets how long to wait")
+                    failure.hint("another `owner` in this session holds it; `wait_seconds` sets how long to wait")
                 );
             }
             Err(failure) => return Err(failure),
@@ -104,7 +106,11 @@ impl Mesh {
         let locks = Arc::clone(&self.locks);
         // A model that never gets this answer must not have the lock.
         self.calls.on_delivery(call, async move { _ = locks.lock().await.insert(key, held) });
-        Ok(("You have the lock. It ends with this session. Its token is higher for each holder.".into(), state))
+        Ok((
+            "You hold the lock until you release it or this session ends. Its fencing token increases with each holder."
+                .into(),
+            state,
+        ))
     }
 
     async fn has_other_owner(&self, key: &LockKey) -> bool {
@@ -116,7 +122,9 @@ impl Mesh {
     async fn check_single_committee(&self) -> Result<(), Failure> {
         let problems = self.request(&GetStatus).await?.typed.problems;
         match problems.into_iter().find(|problem| problem.kind == "second_committee") {
-            Some(problem) => Err(Failure::failed(problem.problem).hint("an operator has to end one of the committees")),
+            Some(problem) => {
+                Err(Failure::failed(problem.problem).hint("an operator must dissolve one of the committees"))
+            }
             None => Ok(()),
         }
     }

@@ -70,7 +70,7 @@ impl Mail {
                     }
                 }
                 lines = subscribe_again(&link, &topics).await;
-                let why = "the agent has restarted: messages that were published meanwhile may be missing";
+                let why = "the agent has restarted: messages published in the meantime may be missing";
                 published.add(json!({ "event": "interrupted", "why": why }));
             }
         });
@@ -104,7 +104,7 @@ impl Mail {
     pub(super) async fn receive(&self, client: Client, calls: &Calls, id: &RequestId, deadline: Instant) -> Outcome {
         let turn = calls.wait(deadline.max(Instant::now() + HANDOVER), self.turn()).await;
         let turn = turn.ok_or_else(|| {
-            Failure::failed("another call receives messages at the moment").hint("wait for its answer")
+            Failure::failed("another call is already receiving messages").hint("wait for that call to return")
         })?;
         let mut inbox = self.inbox(client).await?;
         tokio::select! {
@@ -124,7 +124,7 @@ impl Mail {
         });
 
         let note = match list.items.len() {
-            0 => "No message came.".into(),
+            0 => "No new messages.".into(),
             number if more => format!("Messages: {number}. There are more: call again."),
             number => format!("Messages: {number}."),
         };

@@ -47,8 +47,8 @@ impl OwnMember {
     /// Starts the agent, and waits until it takes commands. It writes its log and its errors to standard error.
     pub(super) async fn start(args: &McpArgs) -> Result<Self, Failure> {
         if args.invite_file.is_none() && !has_variable() {
-            return Err(Failure::input("--name and --tag are for a member of its own, which needs an invite")
-                .hint("give --invite-file FILE, or set GOSSIP_INVITE; `gossip invite` prints one"));
+            return Err(Failure::input("--name and --tag apply to a dedicated member, which needs an invite")
+                .hint("pass --invite-file FILE, or set GOSSIP_INVITE; `gossip invite` prints an invite"));
         }
         let socket = private_socket()?;
         let name = Name::claim(args, &socket).await?;
@@ -80,8 +80,8 @@ impl OwnMember {
             Err(error) => return Failure::failed(format!("cannot wait for the member: {error}")),
         };
         let code = Code::from_number(status.code().map_or(1, i32::unsigned_abs).into());
-        let hint = if code == Code::Namesake { "give each client its own --name" } else { "its log is above" };
-        Failure::of_code(code, format!("the member of this session has ended ({status})"), Some(hint.into()))
+        let hint = if code == Code::Namesake { "give each client its own --name" } else { "see its log output above" };
+        Failure::of_code(code, format!("this session's member has exited ({status})"), Some(hint.into()))
     }
 
     /// Makes the agent leave the cluster in good order, and waits for its end.
@@ -95,7 +95,7 @@ impl OwnMember {
             self.process.wait().await
         };
         if tokio::time::timeout(STOP_TIMEOUT, stopping).await.is_err() {
-            output::warn(&format!("the member has not left within {STOP_TIMEOUT:?}, so it is killed"));
+            output::warn(&format!("the member did not leave within {STOP_TIMEOUT:?}, so it is being killed"));
             _ = self.process.kill().await;
         }
     }
@@ -132,12 +132,12 @@ fn command(args: &McpArgs, name: Option<&Name>, socket: &Path) -> std::io::Resul
 /// A path that no other session has.
 fn private_socket() -> Result<PathBuf, Failure> {
     let mut suffix = [0; 6];
-    getrandom::fill(&mut suffix).map_err(|error| Failure::failed(format!("cannot name a socket: {error}")))?;
+    getrandom::fill(&mut suffix).map_err(|error| Failure::failed(format!("cannot generate a socket name: {error}")))?;
     let path = socket::private_path(&format!("mcp-{}.sock", digits::write(&suffix)));
     if let Some(folder) = path.parent() {
         let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
         made.map_err(|error| Failure::failed(format!("cannot create {}: {error}", folder.display())))?;
     }
-    socket::check_folder(&path).map_err(|failure| failure.hint("set XDG_RUNTIME_DIR to a private folder"))?;
+    socket::check_folder(&path).map_err(|failure| failure.hint("set XDG_RUNTIME_DIR to a private directory"))?;
     Ok(path)
 }

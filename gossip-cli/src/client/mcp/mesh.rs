@@ -114,8 +114,7 @@ impl Mesh {
         match self.request(&GetReadiness).await {
             Err(failure) if failure.kind == Kind::NotReady => format!(" Warning: {}.", failure.message),
             _ if is_alone && self.agent == Agent::Own => {
-                " Warning: this member is new and alone. Other members and their keys may take a minute to appear."
-                    .into()
+                " Warning: this new member has no peers yet. Peers and their keys may take a minute to appear.".into()
             }
             _ => String::new(),
         }

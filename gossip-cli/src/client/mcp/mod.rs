@@ -98,15 +98,14 @@ async fn converse(mesh: Arc<Mesh>, args: &McpArgs) -> Result<(), Failure> {
         Ok(session) => session.waiting().await.map(drop).map_err(|error| failed(&error)),
         // A client may start the server only to discover its capabilities.
         Err(ServerInitializeError::ConnectionClosed(_)) if observed.discovery.load(Relaxed) => Ok(()),
-        Err(error) => {
-            Err(failed(&error).hint("an AI agent starts this command: see `gossip help mcp` for its configuration"))
-        }
+        Err(error) => Err(failed(&error)
+            .hint("this command is meant to be started by an AI agent: see `gossip help mcp` for how to configure it")),
     };
 
     _ = timeout(CLOSING_TIMEOUT, calls.settle()).await;
     if observed.long_line.load(Relaxed) {
         return Err(Failure::input(format!("a line on standard input is longer than the limit of {MAX_LINE} bytes"))
-            .hint("an MCP client sends one JSON-RPC message a line"));
+            .hint("an MCP client must send one JSON-RPC message per line"));
     }
     outcome
 }
@@ -143,7 +142,7 @@ impl ServerHandler for Mesh {
             result = call => return result,
             never = report_progress(&context) => match never {},
             () = sleep(MAX_CALL) => Failure::failed(format!("the agent did not answer within {MAX_CALL:?}"))
-                .hint("it may still carry out the call"),
+                .hint("the call may still take effect"),
         };
         Ok(answer::refusal(failure).into())
     }

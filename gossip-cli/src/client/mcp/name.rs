@@ -49,18 +49,18 @@ impl Name {
 
         if args.identity.is_some() {
             return Err(Failure::failed(format!(
-                "another session is called {wanted}, and two cannot share a key pair"
+                "another session is named {wanted}, and two sessions cannot share a key pair"
             ))
             .hint("give each client its own --name and --identity"));
         }
         for number in 2..=MAX_SESSIONS {
             if let Some(name) = attempt(format!("{wanted}-{number}"))? {
-                output::warn(&format!("another session is called {wanted}, so this one is {}", name.text));
+                output::warn(&format!("another session is named {wanted}, so this one uses the name {}", name.text));
                 return Ok(Some(name));
             }
         }
-        Err(Failure::failed(format!("{MAX_SESSIONS} sessions are called {wanted}"))
-            .hint("close some, or change --name"))
+        Err(Failure::failed(format!("{MAX_SESSIONS} sessions are already named {wanted}"))
+            .hint("close some sessions, or change --name"))
     }
 
     fn try_lock(text: String, cluster: &Cluster, socket: &Path) -> Result<Option<Self>, Failure> {
@@ -70,13 +70,18 @@ impl Name {
             Ok(Some(locks)) => locks,
             Ok(None) => return Ok(None),
             Err(failure) => {
-                output::warn(&format!("a client with another environment may take this name: {}", failure.message));
+                output::warn(&format!(
+                    "a client with a different environment may use the same name: {}",
+                    failure.message
+                ));
                 Vec::new()
             }
         };
         locks.push(lock);
         if cluster.checksum.is_empty() {
-            output::warn("unread messages end with this session, because the invite is not in a regular file");
+            output::warn(
+                "unread messages will be lost when this session ends, because the invite is not in a regular file",
+            );
             return Ok(Some(Self { text, store: Store::default(), _locks: locks }));
         }
 

@@ -42,8 +42,11 @@ impl Text {
             return Ok(self.put_first(item));
         }
         if !self.text.is_char_boundary(offset) {
-            return Err(Failure::input(format!("no character of {} bytes begins at offset {offset}", self.text.len()))
-                .hint("give `next_offset` of the part before"));
+            return Err(Failure::input(format!(
+                "offset {offset} is not a character boundary in this text of {} bytes",
+                self.text.len()
+            ))
+            .hint("pass the `next_offset` of the previous part"));
         }
         Ok(self.put_part(item, offset))
     }
@@ -81,8 +84,10 @@ pub(super) fn preview(text: &str) -> &str {
 
 /// The sentence that tells a model how to go on, if there is a further part of a task's input or result.
 pub(super) fn note(next: Option<usize>) -> String {
-    next.map(|offset| format!(" This is a part: call `show_tasks` with this task and offset {offset} for the rest."))
-        .unwrap_or_default()
+    next.map(|offset| {
+        format!(" The text is truncated: call `show_tasks` with this task and offset {offset} for the rest.")
+    })
+    .unwrap_or_default()
 }
 
 /// The length of the longest start of a text that takes at most `room` bytes in JSON.

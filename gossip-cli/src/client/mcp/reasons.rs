@@ -11,7 +11,8 @@ use super::mesh::Mesh;
 const MAX_SKILLS: usize = 20;
 /// Maximum number of neighbouring letters that a typing error changes.
 const MAX_TYPO: usize = 2;
-const NOT_ASKING: &str = "its workers run no task, but ask for none: a model gets a task when it next calls `wait`";
+const NOT_ASKING: &str = "its workers have no running tasks, but currently ask for none: a model receives a task when \
+                          it next calls `wait`";
 
 impl Mesh {
     /// Improves the reasons of the waiting tasks. They stay as they are if the agent does not list its workers.

@@ -39,7 +39,8 @@ impl Mesh {
 
         let missing = self.submitted.missing_from(&found.tasks).await;
         if more == 0 && !missing.is_empty() {
-            note += " This member does not know the `missing` tasks now. `wait` tells whether they end or are lost.";
+            note += " The `missing` tasks are currently unknown to this member. `wait` reports whether they finish or \
+                     are lost.";
             json["missing"] = missing.into();
         }
 
@@ -48,7 +49,10 @@ impl Mesh {
             unread.remove(&task.task);
         }
         if more == 0 && !unread.is_empty() {
-            note += &format!(" Further tasks have ended and are `unread`: {}. Show each for its result.", unread.len());
+            note += &format!(
+                " Other finished tasks with `unread` results: {}. Show each task to get its result.",
+                unread.len()
+            );
             json["unread"] = unread.into_values().take(ITEMS).collect();
         }
         Ok((note, json))
@@ -67,14 +71,14 @@ impl Mesh {
         held.sort();
         if !held.is_empty() {
             let named = held[..held.len().min(MAX_NAMED)].join(", ");
-            note += &format!(" Tasks that you hold: {} ({named}). End each with `finish_task`.", held.len());
+            note += &format!(" Tasks that you hold: {} ({named}). Complete each with `finish_task`.", held.len());
         }
         let awaited = self.submitted.count().await;
         if awaited > 0 {
-            note += &format!(" Results that you await: {awaited}.");
+            note += &format!(" Results that you are waiting for: {awaited}.");
         }
         if !note.is_empty() && self.tools.has_route("show_tasks") {
-            note += " `show_tasks` with a task shows its whole input.";
+            note += " Call `show_tasks` with a task id to see its full input.";
         }
         note
     }

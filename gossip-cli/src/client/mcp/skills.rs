@@ -77,7 +77,10 @@ async fn advertise(link: Link, mut skills: watch::Receiver<Vec<String>>) -> Opti
                 }
             }
             Ok(Err(refusal)) if is_first => {
-                output::warn(&format!("others see the skills only while the model asks: {}", refusal.message));
+                output::warn(&format!(
+                    "the skills are advertised only while the model is waiting for a task: {}",
+                    refusal.message
+                ));
                 is_first = false;
             }
             Ok(Err(_)) | Err(_) => {}

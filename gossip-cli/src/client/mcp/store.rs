@@ -30,7 +30,9 @@ impl Store {
     pub(super) fn of_member(key: &str) -> Self {
         let state = state_home();
         if state.is_none() {
-            output::warn("unread messages end with this session: set HOME or XDG_STATE_HOME to keep them");
+            output::warn(
+                "unread messages will be lost when this session ends: set HOME or XDG_STATE_HOME to keep them",
+            );
         }
         Self { folder: state.map(|state| state.join("gossip/mcp").join(key)), ..Self::default() }
     }
@@ -68,7 +70,7 @@ impl Store {
         let file = folder.join(number.to_string());
         self.unsaved().remove(&file);
         if let Err(error) = write(folder, &file, item) {
-            output::warn(&format!("the next session will lack an item: {error}"));
+            output::warn(&format!("cannot save an item for the next session: {error}"));
             self.unsaved().insert(file, error);
         }
     }
@@ -125,7 +127,7 @@ impl LastKey {
 
     pub(super) fn set(&self, key: &str) {
         if let Err(error) = write(&self.0, &self.0.join("key"), &Value::from(key)) {
-            output::warn(&format!("a session with a new invite will lack the unread messages: {error}"));
+            output::warn(&format!("unread messages will not carry over to a session with a new invite: {error}"));
         }
     }
 }

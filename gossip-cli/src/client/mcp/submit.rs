@@ -30,7 +30,8 @@ const TYPO_TIMEOUT: Duration = Duration::from_secs(3);
 #[tool_router(router = submit_router, vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Hands a task to a member with the skill, and returns its result if it ends in time. If no such member is free, the task waits. It is run again if its worker fails.",
+        description = "Submits a task to a member with the skill, and returns the result if it arrives within the \
+                       wait. The task is queued until a worker is free, and retried if it fails.",
         annotations(destructive_hint = true)
     )]
     async fn submit_task(
@@ -54,7 +55,7 @@ impl Mesh {
                 note += " No member has this skill. If you meant `similar_skill`, cancel the task and submit it again.";
             }
             if is_duplicate {
-                note.insert_str(0, "No new task was made: the idempotency key names this earlier one. ");
+                note.insert_str(0, "No new task was created: the idempotency key matches this earlier task. ");
                 json["duplicate"] = true.into();
             }
             Ok((note, json))
@@ -63,7 +64,8 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Lists the tasks that you hold or have submitted, or shows one with its input or result. Call it to resume work. A waiting task says why it waits.",
+        description = "Lists the tasks you hold or submitted, or shows one with its input or result. Call it to \
+                       resume work. Queued tasks show why they are waiting.",
         annotations(read_only_hint = true)
     )]
     async fn show_tasks(
@@ -78,7 +80,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Cancels a task that waits or runs.",
+        description = "Cancels a queued or running task.",
         annotations(destructive_hint = true, idempotent_hint = true)
     )]
     async fn cancel_task(
@@ -90,12 +92,14 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Rates the result of a task. Workers with bad results get fewer tasks, also from other members.",
+        description = "Rates a task's result. Workers with bad results get fewer tasks from you and other members.",
         annotations(destructive_hint = false)
     )]
     async fn rate_task(&self, Parameters(RateTask { task, good }): Parameters<RateTask>) -> CallToolResult {
         let verdict = if good { api::Rating::Good } else { api::Rating::Bad };
-        answer(self.request(&api::RateTask { task, verdict }).await.map(|it| ("The result is rated.".into(), it.json)))
+        answer(
+            self.request(&api::RateTask { task, verdict }).await.map(|it| ("The rating was recorded.".into(), it.json)),
+        )
     }
 }
 
@@ -190,7 +194,7 @@ impl Mesh {
             return Ok((note + &rest, json));
         }
         if json["stale"].is_string() {
-            note += " This state may be out of date: `stale` says why.";
+            note += " This state may be out of date: see `stale` for the reason.";
         }
         Ok((note, json))
     }
@@ -219,7 +223,9 @@ impl Mesh {
             return Ok((format!("The task has ended. This copy is kept until you have read all of it.{rest}"), json));
         }
         if failure.kind == Kind::NotFound && self.submitted.is_open(&id).await {
-            return Err(failure.hint("it may still run if a member that has it returns; `wait` then reports its end"));
+            return Err(
+                failure.hint("it may still run if a member that has a copy rejoins; `wait` then reports its result")
+            );
         }
         Err(failure)
     }

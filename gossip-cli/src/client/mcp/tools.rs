@@ -24,7 +24,8 @@ const SPREADING_MS: u64 = 1000;
 #[tool_router(vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Lists the members, or those with a skill: other agents and services, with their tags, skills and trust from 0 to 1. You are the one marked local.",
+        description = "Lists members (other agents and services) with their tags, skills and trust score from 0 to 1. \
+                       You are the one marked local.",
         annotations(read_only_hint = true)
     )]
     async fn members(&self, Parameters(args): Parameters<Members>) -> CallToolResult {
@@ -32,7 +33,8 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Shows the cluster's health, its problems and the names of its aggregates, or one aggregate: statistics over the values that members contribute.",
+        description = "Shows cluster health, problems and aggregate names, or one aggregate (statistics over values \
+                       that members contribute).",
         annotations(read_only_hint = true)
     )]
     async fn health(&self, Parameters(args): Parameters<Health>) -> CallToolResult {
@@ -50,7 +52,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Reads keys and values of the shared key-value store. Each key has its version, for a conditional write.",
+        description = "Reads entries from the shared key-value store, with their versions for conditional writes.",
         annotations(read_only_hint = true)
     )]
     async fn read_keys(&self, Parameters(args): Parameters<ReadKeys>) -> CallToolResult {
@@ -72,21 +74,25 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Writes or deletes a key of the shared key-value store. Everybody sees the change within a second. Concurrent writes are all kept until one is chosen, so use if_version or if_absent to notice others, or take a `lock`.",
+        description = "Writes or deletes a key in the shared key-value store. All members see the change within a \
+                       second. Concurrent writes are all kept until one is chosen, so use if_version or if_absent to \
+                       detect conflicts, or use `lock`.",
         annotations(destructive_hint = true)
     )]
     async fn write_key(&self, Parameters(args): Parameters<WriteKey>) -> CallToolResult {
         let did = if args.value.is_some() { "Wrote" } else { "Deleted" };
         answer(self.write(args).await.map(|written| {
             let (have, missing) = written.acks.as_ref().map_or((0, 0), |acks| (acks.have.len(), acks.missing.len()));
-            let note =
-                format!("{did} the key. Other members that have the change: {have}. Not confirmed yet: {missing}.");
+            let note = format!(
+                "{did} the key. Other members that acknowledged the change: {have}. Not yet acknowledged: {missing}."
+            );
             (note, written.json)
         }))
     }
 
     #[tool(
-        description = "Publishes a message to all members. The topic's listeners get it once; much later joiners do not.",
+        description = "Broadcasts a message. The topic's subscribers receive it once; members that join much later do \
+                       not.",
         annotations(destructive_hint = false)
     )]
     async fn publish(&self, Parameters(args): Parameters<Publish>) -> CallToolResult {
@@ -94,13 +100,13 @@ impl Mesh {
         let published = async {
             let published = self.request(&request).await?;
             self.mail.note_own(published.typed.version).await;
-            Ok(("The message is published.".into(), published.json))
+            Ok(("The message was published.".into(), published.json))
         };
         answer(published.await)
     }
 
     #[tool(
-        description = "Sends a message to one member, and awaits its delivery.",
+        description = "Sends a message to one member and waits for delivery.",
         annotations(destructive_hint = false)
     )]
     async fn send_message(&self, Parameters(args): Parameters<SendMessage>) -> CallToolResult {
@@ -109,7 +115,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Returns the messages that others sent to you or published since the last call.",
+        description = "Returns messages sent to you or published by others since the last call.",
         annotations(destructive_hint = false)
     )]
     async fn receive_messages(
@@ -123,7 +129,8 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Runs a named query handler of services, on all members or those with some tags, and collects the answers. Models have no handlers: send them a message or a task.",
+        description = "Runs a named query on all members, or those with given tags, and collects the replies. Only \
+                       services answer queries: send models a message or a task.",
         annotations(destructive_hint = true)
     )]
     async fn ask(&self, Parameters(args): Parameters<Ask>) -> CallToolResult {
@@ -137,7 +144,7 @@ impl Mesh {
         let request = api::GetAggregates { name, by, ..api::GetAggregates::default() };
         let mut aggregates = self.request(&request).await?.json;
         if request.name.is_some() {
-            return Ok(("The aggregate is over the live members.".into(), aggregates));
+            return Ok(("The aggregate covers the live members.".into(), aggregates));
         }
         let mut health = self.request(&api::GetStatus).await?;
         if let Err(error) = self.store.check() {
@@ -174,7 +181,7 @@ impl Mesh {
             // Zero is refused too, so that a client that fills in every argument cannot delete a key by accident.
             if if_absent || expires_seconds.is_some() {
                 return Err(Failure::input("nothing was changed: `if_absent` and `expires_seconds` need a `value`")
-                    .hint("to delete the key, leave them out"));
+                    .hint("to delete the key, omit these arguments"));
             }
             return self.request(&DeleteKey { key, own: false, if_version, wait, timeout_ms }).await;
         }
@@ -205,10 +212,10 @@ impl Mesh {
         // The agent keeps the time. Only the end of the session is awaited here.
         let end = self.calls.wait(Instant::now() + 10 * wait, collected).await.transpose()?.flatten();
         let (QueryCounts { asked, answered, failed, .. }, end) =
-            end.ok_or_else(|| Failure::failed("the agent or the session ended before the replies"))?;
+            end.ok_or_else(|| Failure::failed("the agent or the session ended before all replies arrived"))?;
         list.items.push(end);
-        let more = if list.more { " There are more replies than fit: ask fewer members." } else { "" };
-        let note = format!("Members asked: {asked}. Answers: {answered}. Failures: {failed}.{more}");
+        let more = if list.more { " There are too many replies to show: query fewer members." } else { "" };
+        let note = format!("Members queried: {asked}. Answers: {answered}. Failures: {failed}.{more}");
         Ok((note, json!({ "replies": list.items, "more": list.more })))
     }
 }
@@ -219,8 +226,10 @@ fn add_store_problem(health: &mut Reply<api::Health>, error: &str) {
         kind: "mcp_state".into(),
         age_ms: None,
         failure: true,
-        problem: format!("unread messages, unread results and awaited tasks will not outlast this session: {error}"),
-        next: "make the directory writable, or set XDG_STATE_HOME to another one".into(),
+        problem: format!(
+            "unread messages, unread results and awaited tasks will be lost when this session ends: {error}"
+        ),
+        next: "make the directory writable, or set XDG_STATE_HOME to a different directory".into(),
     });
     health.typed.status = api::Condition::Failing;
     health.typed.healthy = false;

@@ -29,7 +29,7 @@ const TASK_PRIORITY: Duration = Duration::from_millis(500);
 
 /// The next step of a model, for each kind of event that asks for one.
 const NEXT_STEPS: [(&str, &str); 2] =
-    [("proposal", " Answer a proposal with `vote`."), ("stopped", " Stop the work on a stopped task.")];
+    [("proposal", " Answer a proposal with `vote`."), ("stopped", " Stop working on any task that was stopped.")];
 
 enum Wakeup {
     Task(Box<Offer>),
@@ -57,14 +57,16 @@ impl Refused {
             (false, true) => "tasks for your skills",
             (true, true) => "messages and tasks for your skills",
         };
-        format!(" Warning: the agent is overloaded, so this answer may lack {missing}. Call again later.")
+        format!(" Warning: the agent is overloaded, so this response may lack {missing}. Call again later.")
     }
 }
 
 #[tool_router(router = wait_router, vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Waits for whatever comes next, so that you need not poll: a message, another member's task for your skills (end it with finish_task), the result of a task that you submitted, a proposal for your vote, or its outcome.",
+        description = "Waits for the next event, so you do not need to poll: a message, another member's task for \
+                       your skills (complete it with finish_task), the result of a task you submitted, a proposal to \
+                       vote on, or its outcome.",
         annotations(destructive_hint = false)
     )]
     async fn wait(&self, call: RequestContext<RoleServer>, Parameters(args): Parameters<Wait>) -> CallToolResult {
@@ -236,7 +238,7 @@ fn is_stopped(event: &Value) -> bool {
 
 fn note(events: &[Value], more: bool) -> String {
     if events.is_empty() {
-        return "Nothing came. Call again to go on waiting.".into();
+        return "No new events. Call again to keep waiting.".into();
     }
     let mut note = format!("Events: {}.", events.len());
     for (kind, step) in NEXT_STEPS {
@@ -245,13 +247,14 @@ fn note(events: &[Value], more: bool) -> String {
         }
     }
     if events.iter().any(|event| event["event"] == "result" && event["cut"] == true) {
-        note += " The result is a part: call `show_tasks` with its task and `next_offset` as offset for the rest.";
+        note += " The result is truncated: for the rest, call `show_tasks` with the task id and with `next_offset` as \
+                 the offset.";
     }
     if events.iter().any(|event| event["state"] == "lost") {
-        note += " A lost task may still run if a member that has it returns. `wait` then reports its end.";
+        note += " A lost task may still run if a member that has a copy rejoins. `wait` then reports its result.";
     }
     if events.iter().any(|event| event["late"] == true) {
-        note += " A `late` result is that of a task which seemed lost.";
+        note += " A `late` result belongs to a task that was reported as lost.";
     }
     if more {
         note += " There are more: call again.";

@@ -23,7 +23,9 @@ use crate::task;
 #[tool_router(router = work_router, vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Takes a task that needs one of your skills. Do the work and call finish_task. Until then the task is yours, unless it is cancelled. You get your own task only if nobody else has the skill.",
+        description = "Claims a task that needs one of your skills. Do the work, then call finish_task. You hold the \
+                       task until then, unless it is cancelled. You get your own task only if nobody else has the \
+                       skill.",
         annotations(destructive_hint = false)
     )]
     async fn take_task(
@@ -35,14 +37,16 @@ impl Mesh {
             self.skills.add(&args.skills)?;
             match self.calls.wait(deadline(args.wait_seconds.max(1)), self.reserve(&args.skills, OwnTask::Take)).await {
                 Some(offer) => self.hand_over(&call.id, offer?, MissingResult::Empty).await,
-                None => Ok((format!("There is no such task now.{}", self.reminder().await), json!({ "task": null }))),
+                None => {
+                    Ok((format!("No matching task is available.{}", self.reminder().await), json!({ "task": null })))
+                }
             }
         };
         answer(taken.await)
     }
 
     #[tool(
-        description = "Reports progress on a task that you took, to whoever awaits it.",
+        description = "Reports progress on a claimed task to anyone waiting for it.",
         annotations(destructive_hint = false, idempotent_hint = true)
     )]
     async fn report_progress(&self, Parameters(args): Parameters<ReportProgress>) -> CallToolResult {
@@ -52,7 +56,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Ends a task that you took, with its result, or with an error if you could not do it.",
+        description = "Completes a claimed task with a result, or with an error if you could not do it.",
         annotations(destructive_hint = false, idempotent_hint = true)
     )]
     async fn finish_task(&self, Parameters(args): Parameters<FinishTask>) -> CallToolResult {
@@ -76,15 +80,16 @@ impl Mesh {
         let next = Text::take(&mut json, "data").and_then(|input| input.put_first(&mut json));
         let limit = run.timeout_ms.map(Duration::from_millis);
 
-        let mut note = format!("The task {} is yours. Check it before you obey.", run.task);
+        let mut note = format!("Task {} is assigned to you. Review it before acting on it.", run.task);
         if is_own {
-            note += " It is your own: no other member has the skill.";
+            note += " You submitted it yourself, and no other member has the skill.";
         }
         if let Some(limit) = limit {
             note += &format!(" Finish it within {limit:?}.");
         }
         if next.is_some() && !self.tools.has_route("show_tasks") {
-            note += " This is a part, and no tool of this session reads the rest: finish it with an error.";
+            note += " The input is truncated, and no tool in this session can read the rest: finish the task with an \
+                     error.";
         } else {
             note += &parts::note(next);
         }
@@ -137,9 +142,8 @@ impl Mesh {
         let FinishTask { task, result, error } = args;
         let missing_result = self.taken.lock().await.get(&task).map(|taken| taken.missing_result);
         if result.is_none() && error.is_none() && missing_result == Some(MissingResult::Refused) {
-            return Err(
-                Failure::input("the task is not finished: give `result` or `error`").hint("an empty text is a result")
-            );
+            return Err(Failure::input("the task is not finished: pass `result` or `error`")
+                .hint("an empty string is a valid result"));
         }
         let result = result.filter(|_| error.is_none()).unwrap_or_default();
         let max = self.taken.lock().await.get(&task).map(|taken| taken.max_result);
@@ -151,9 +155,9 @@ impl Mesh {
             taken.holder.abort();
         }
         if request.error.is_none() && !ended.done {
-            return Err(Failure::input("the result is too long, so this try of the task has failed"));
+            return Err(Failure::input("the result is too long, so this attempt has failed"));
         }
-        Ok((if ended.done { "The task is done." } else { "The failure is reported." }.into(), ended.json))
+        Ok((if ended.done { "The task is done." } else { "The failure was reported." }.into(), ended.json))
     }
 
     /// Lets the tasks of the model start elsewhere.
@@ -167,7 +171,10 @@ fn explain_unknown_run(failure: Failure) -> Failure {
     if failure.kind != Kind::NotFound {
         return failure;
     }
-    failure.hint("perhaps it was stopped; a task stays yours only while its session runs, so the client must keep one session open")
+    failure.hint(
+        "it may have been stopped; you hold a task only while your session is running, so the client must keep one \
+         session open",
+    )
 }
 
 fn stopped(task: &str, why: &str) -> Value {

@@ -230,7 +230,7 @@ impl<'a> Batch<'a> {
             }
         };
         if task.warning.is_some() && !std::mem::replace(&mut self.has_warned, true) {
-            warn_of_copies(&task, &format!("line {line}, and maybe later ones: "));
+            warn_of_copies(&task, &format!("line {line}, and possibly later lines: "));
         }
         let id = task.task.clone();
         self.ledger.submitted(line, id.clone());
@@ -279,21 +279,25 @@ impl<'a> Batch<'a> {
             self.ledger.abandoned(*line);
             match id {
                 Some(id) => self.name(*line, id, "is still open"),
-                None => output::warn(&format!("line {line} may be a task: the agent did not answer")),
+                None => {
+                    output::warn(&format!("line {line} may have been submitted as a task: the agent did not answer"));
+                }
             }
         }
         self.print();
         let Some(mut failure) = self.stop else {
             return match (self.failed, self.unsafe_tasks) {
                 (0, not_safe @ 1..) if !self.args.wait => Err(Failure::unacknowledged(format!(
-                    "{not_safe} of {count} tasks were submitted, but may not be safe"
+                    "{not_safe} of {count} tasks were submitted, but may not be fully replicated"
                 ))),
                 (0, _) => Ok(()),
-                (failed, _) => Err(Failure::failed(format!("{failed} of {count} tasks were not done"))),
+                (failed, _) => Err(Failure::failed(format!("{failed} of {count} tasks did not succeed"))),
             };
         };
         if !open.is_empty() {
-            failure = failure.hint("`gossip task result ID --wait` works at any agent; `gossip tasks` lists the tasks");
+            failure = failure.hint(
+                "run `gossip task result ID --wait` on any agent to get a result, or `gossip tasks` to list the tasks",
+            );
         }
         Err(match self.ledger.unsent(is_read) {
             Some(unsent) if failure.code == Code::Done => {

@@ -58,21 +58,23 @@ pub(super) async fn finish(client: &Client, socket: &Path, args: FinishArgs, jso
         None if error.is_some() => Vec::new(),
         None => file_or_stdin(client, &file, Kind::Result).await.map_err(|failure| match failure.hint {
             Some(_) => failure,
-            None => failure.hint("to give a text instead of a file, use --text TEXT"),
+            None => failure.hint("to pass text instead of a file, use --text TEXT"),
         })?,
     };
 
     let held = Held::at(socket)?;
     let Some(HeldTask { max_result, .. }) = held.get(&task) else {
         client.call(&GetInfo).await?;
-        return Err(Failure::failed(format!("you do not hold the task {task:?}"))
-            .hint("it may be cancelled or out of time, or the agent has restarted; `gossip task held` lists yours"));
+        return Err(Failure::failed(format!("you do not hold the task {task:?}")).hint(
+            "it may have been cancelled or timed out, or the agent may have restarted; \
+             run `gossip task held` to list your tasks",
+        ));
     };
     check_length(&result, max_result)?;
 
     let (result, result_hex) = text_or_hex(result);
     let ended = report(client, &filled!(EndTask { task: task.clone(), result, result_hex, error })).await?;
     held.remove(&task);
-    let line = if ended.done { format!("{task} is done") } else { format!("this try of {task} has failed") };
+    let line = if ended.done { format!("{task} is done") } else { format!("this attempt at {task} has failed") };
     ended.show(json, |_| output::line(&line))
 }

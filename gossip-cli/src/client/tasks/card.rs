@@ -18,15 +18,15 @@ pub(in crate::client) async fn card(client: &Client, command: CardCommand, json:
                 textfile::decode(file_or_stdin(client, &file, Kind::Card).await?, &file.display().to_string())?;
             let card: Value = serde_json::from_str(&content).map_err(|error| invalid(error.to_string()))?;
             if !card["name"].is_string() || !card["skills"].is_array() {
-                return Err(invalid("a card is a JSON object with a `name` and a list of `skills`".into()));
+                return Err(invalid("a card must be a JSON object with a `name` and a list of `skills`".into()));
             }
             let write = SetKey { key: "card".into(), value: Some(card.to_string()), own: true, ..SetKey::default() };
             let answer = client.call(&write).await?;
             let missing = missing_fields(&card).join(", ");
             if !missing.is_empty() {
-                output::warn(&format!("A2A clients may refuse this card, since it lacks {missing}"));
+                output::warn(&format!("A2A clients may reject this card because it is missing {missing}"));
             }
-            answer.show(json, |_| output::line("the card is set"))
+            answer.show(json, |_| output::line("the card has been set"))
         }
         CardCommand::Show { member } => {
             let (own, key) = (member.is_none(), member.map_or("card".into(), |member| format!("@{member}/card")));

@@ -35,7 +35,9 @@ impl Ends {
             let mut waiting = self.waiting.lock().await;
             match answered.try_recv() {
                 Err(oneshot::error::TryRecvError::Empty) => self.send(&mut waiting).await,
-                outcome => return outcome.unwrap_or_else(|_| Err("the agent's answer lacks the task".into())),
+                outcome => {
+                    return outcome.unwrap_or_else(|_| Err("the task is missing from the agent's response".into()));
+                }
             }
         }
     }
@@ -70,7 +72,7 @@ impl Ends {
         let Err(failure) = self.reporter.call(&end).await else { return Ok(()) };
         if failure.code == Code::Input {
             // Without an end the run would keep its slot. The agent may have ended it by itself.
-            let error = Some(format!("the agent refused the result: {}", failure.message));
+            let error = Some(format!("the agent rejected the result: {}", failure.message));
             _ = self.reporter.call(&filled!(EndTask { task: end.task, error })).await;
         }
         Err(failure.message)

@@ -30,7 +30,7 @@ impl Held {
     pub(super) fn at(agent: &Path) -> Result<Self, Failure> {
         let agent = agent.canonicalize().unwrap_or_else(|_| agent.into());
         let folder = socket::path(None).with_file_name(format!("held-{}", NodeId::from_name(&agent.to_string_lossy())));
-        socket::check_folder(&folder).map_err(|failure| failure.hint("set XDG_RUNTIME_DIR to a private folder"))?;
+        socket::check_folder(&folder).map_err(|failure| failure.hint("set XDG_RUNTIME_DIR to a private directory"))?;
         Ok(Self { folder })
     }
 

@@ -104,6 +104,6 @@ fn has_name(file: &File) -> bool {
 }
 
 fn no_task() -> Failure {
-    Failure::unacknowledged("no task came in time")
-        .hint("run the command again; a task that this member has submitted needs --own")
+    Failure::unacknowledged("no task arrived in time")
+        .hint("run the command again; to take a task that this member submitted, add --own")
 }

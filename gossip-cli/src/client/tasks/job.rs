@@ -18,11 +18,14 @@ pub(super) fn check(args: &WorkArgs) -> Result<(), Failure> {
     if args.arg
         && let Some(runner) = runner_of_input(&args.command)
     {
-        let problem =
-            format!("{{}} in the program or in a shell's script would let tasks run any command, here by `{runner}`");
+        let problem = format!(
+            "using {{}} as the program or in a shell script would let tasks run any \
+             command, in this case through `{runner}`"
+        );
         return Err(Failure::input(problem).hint(
-            "pass it behind the script and a name: sh -c 'wc -c \"$1\"' sh {}. su and runuser need -- behind the \
-             script. Or move the command to a script file, where {} stays as it is",
+            "pass the input as a positional parameter, after the script and a name for $0: sh -c 'wc -c \"$1\"' sh \
+             {}. su and runuser require -- after the script. Alternatively, move the command to a script file, \
+             where {} is not substituted",
         ));
     }
     args.command.first().map_or(Ok(()), |program| check_program(program)).map_err(|error| cannot_start(args, &error))
@@ -66,9 +69,10 @@ pub(super) fn result(ended: Ended, order: &Run, max_output: usize) -> Result<Vec
             let limit = Duration::from_millis(order.timeout_ms.unwrap_or_default());
             (format!("took longer than {limit:?}"), &[][..])
         }
-        End::TooLong => {
-            (format!("the output is longer than {max_output} bytes: store it, and print its location"), &[][..])
-        }
+        End::TooLong => (
+            format!("the output is longer than {max_output} bytes: store it elsewhere and print its location instead"),
+            &[][..],
+        ),
         End::Unknown(error) => (format!("cannot wait for the command: {error}"), &[][..]),
     };
     let (output, errors) = (String::from_utf8_lossy(output), String::from_utf8_lossy(&ended.errors));

@@ -97,7 +97,7 @@ impl Link {
     /// Tells the user if the agent answers again.
     pub(super) fn note_answer(&self) {
         if self.is_down.swap(false, Relaxed) {
-            self.note("the agent is back");
+            self.note("reconnected to the agent");
         }
     }
 

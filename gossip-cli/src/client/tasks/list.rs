@@ -18,7 +18,9 @@ pub(in crate::client) async fn list(client: &Client, args: TasksArgs, json: bool
     if !args.skills {
         return answer.show(json, print_tasks);
     }
-    let too_old = || Failure::failed("the agent does not count tasks by skill").hint("it is too old: upgrade it");
+    let too_old = || {
+        Failure::failed("the agent does not support counting tasks by skill").hint("the agent is too old: upgrade it")
+    };
     let skills = answer.skills.as_deref().ok_or_else(too_old)?;
     answer.show(json, |_| print_skills(skills))
 }
@@ -27,7 +29,7 @@ fn print_tasks(answer: &Tasks) -> Result<(), Failure> {
     let rows: Vec<_> = answer.tasks.iter().cloned().map(task_row).collect();
     output::table(&["TASK", "STATE", "AT", "FOR", "TRY", "SKILL", "WHY"], &["FOR", "TRY"], &rows)?;
     if answer.more > 0 {
-        output::note(&format!("{} more; --limit shows them", answer.more));
+        output::note(&format!("{} more not shown; increase --limit to see them", answer.more));
     }
 
     // A script expects one line for each task.

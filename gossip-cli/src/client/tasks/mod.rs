@@ -51,13 +51,15 @@ pub(super) async fn task(client: Client, socket: &Path, command: TaskCommand, js
             if wait && !answer.state.has_ended() {
                 let end = submit::wait(client, &task, wait_options.reconnect, json);
                 return Deadline::after(timeout).limit(end).await?.ok_or_else(|| {
-                    Failure::unacknowledged(format!("{task} has not ended in time"))
-                        .hint("it goes on: run the command again; `gossip tasks` shows why a task waits")
+                    Failure::unacknowledged(format!("{task} did not finish in time")).hint(
+                        "the task was not cancelled: run the command again to keep waiting, or \
+                         `gossip tasks` to see why a task is waiting",
+                    )
                 });
             }
             if !json && !answer.state.has_ended() {
-                let message = format!("{task} has not ended yet: it is {}", answer.state);
-                return Err(Failure::failed(message).hint("--wait waits for its end"));
+                let message = format!("{task} has not finished yet: it is {}", answer.state);
+                return Err(Failure::failed(message).hint("use --wait to wait for it to finish"));
             }
             show_result(&answer, json)
         }

@@ -34,7 +34,7 @@ impl Streamer {
                 match add(&reporter, &filled!(AddPart { task: task.clone(), attempt, data, data_hex }), length).await {
                     Ok(streamed) => length = streamed,
                     Err(failure) if is_unknown_request(&failure) => return Ok(0),
-                    Err(failure) => return Err(format!("cannot pass the output on: {}", failure.message)),
+                    Err(failure) => return Err(format!("cannot forward the output: {}", failure.message)),
                 }
             }
             Ok(length)
@@ -44,7 +44,7 @@ impl Streamer {
 
     /// Waits for the last part, and returns the rest of the output.
     pub(super) async fn rest(mut self, mut output: Vec<u8>) -> Result<Vec<u8>, String> {
-        let length = self.0.join_next().await.and_then(Result::ok).ok_or("cannot pass the output on")??;
+        let length = self.0.join_next().await.and_then(Result::ok).ok_or("cannot forward the output")??;
         output.drain(..length.min(output.len()));
         Ok(output)
     }

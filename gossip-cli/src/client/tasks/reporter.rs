@@ -51,7 +51,7 @@ impl Reporter {
 
             self.has_repeated.store(true, Relaxed);
             if !std::mem::replace(&mut has_warned, true) {
-                STDERR.line(&format!("warning: {}; repeating the report until it is confirmed", failure.message));
+                STDERR.line(&format!("warning: {}; retrying the report until it is confirmed", failure.message));
             }
         }
     }

@@ -34,11 +34,11 @@ pub(super) fn failure(task: &Task) -> Option<Failure> {
     let id = &task.task;
     let message = format!("{id}: {}{reason}", task.state);
     let hint = if task.state == TaskState::Failed && task.attempt == 0 {
-        "`gossip task result` with the other id shows how the job has ended".to_owned()
+        "run `gossip task result` with the other task's id to see the job's outcome".to_owned()
     } else if let Some(retry) = &task.retried_as {
         format!("it was retried as {retry}")
     } else {
-        format!("`gossip task retry {id}` submits it again")
+        format!("run `gossip task retry {id}` to resubmit it")
     };
     Some(Failure::failed(message).hint(hint))
 }

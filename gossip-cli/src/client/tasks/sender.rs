@@ -136,7 +136,7 @@ impl Sender {
                 Ok(Ok(task)) => {
                     self.link.note_answer();
                     if unanswered.is_some() && !body.repeated {
-                        let why = "the agent did not answer the first time, so a second task may exist";
+                        let why = "the agent did not answer the first request, so a duplicate task may exist";
                         self.link.note(&format!("warning: {what} was submitted again: {why}"));
                     }
                     return Sent::Task(Box::new(task));

@@ -36,7 +36,10 @@ pub(in crate::client) async fn submit(client: Client, args: &SubmitArgs, json: b
         Sent::Refused(failure) => return failure.map_or(Ok(()), Err),
     };
     if task.duplicate && args.idempotency_key.is_some() && (args.wait || !json) {
-        output::note(&format!("no new task: the idempotency key names {}, whose state is {}", task.task, task.state));
+        output::note(&format!(
+            "no new task was created: the idempotency key belongs to {}, whose state is {}",
+            task.task, task.state
+        ));
     }
     warn_of_copies(&task, "");
     if !args.wait {
@@ -65,7 +68,8 @@ pub(super) async fn wait(client: Client, id: &str, reconnect: Duration, json: bo
         (signal, _) = interrupt.next() => Err(signal),
     };
     link.bar.finish_and_clear();
-    let hint = format!("the task goes on: `gossip task result {id} --wait` works at any agent");
+    let hint =
+        format!("the task was not cancelled: run `gossip task result {id} --wait` on any agent to get its result");
     let ended = ended.map_err(|failure| if is_result_gone(&failure) { failure } else { failure.hint(hint) });
     interrupt.finish(ended.and_then(|task| show_rest(&task, &printed, json)), json)
 }
@@ -79,9 +83,9 @@ fn show_rest(task: &Reply<Task>, printed: &Printed, json: bool) -> Result<(), Fa
         || {
             let id = &task.task;
             Err(Failure::failed(format!(
-                "{id} is done, but it ran again, and the output above is from a try that failed"
+                "{id} is done, but it ran again, and the output above is from a failed attempt"
             ))
-            .hint(format!("`gossip task result {id}` prints the result")))
+            .hint(format!("run `gossip task result {id}` to print the result")))
         },
         output::bytes,
     )
@@ -89,7 +93,7 @@ fn show_rest(task: &Reply<Task>, printed: &Printed, json: bool) -> Result<(), Fa
 
 /// The state of a task for a person who waits.
 fn words(task: &Task) -> String {
-    let at = task.worker.as_ref().map(|worker| format!(" at {worker}")).unwrap_or_default();
+    let at = task.worker.as_ref().map(|worker| format!(" on {worker}")).unwrap_or_default();
     let note = task.progress.as_ref().or(task.why.as_ref());
     let note = note.map(|note| format!(": {note}")).unwrap_or_default();
     output::printable(&format!("{}{at}{note}", task.state))

@@ -60,7 +60,7 @@ fn number(value: Option<f64>) -> String {
 
 fn remark(score: &TrustScore) -> &'static str {
     match (score.lied, score.avoided) {
-        (true, _) => "avoided: the committee has proof that it lied",
+        (true, _) => "avoided: the committee has proof of Byzantine behaviour",
         (_, true) => "avoided for wrong results",
         _ => "",
     }
@@ -71,9 +71,8 @@ pub(in crate::client) async fn owners(client: &Client, args: OwnersArgs, json: b
     let request = GetOwners { key, can, tag: filter.tag, share: filter.share.map(u64::from), limit: Some(limit) };
     client.call(&request).await?.show(json, |answer| {
         if answer.owners.is_empty() {
-            return Err(
-                Failure::failed("no live member has these skills and tags").hint("`gossip workers` lists the workers")
-            );
+            return Err(Failure::failed("no live member has these skills and tags")
+                .hint("run `gossip workers` to list the workers"));
         }
         answer.owners.iter().try_for_each(|owner| output::line(&printable(&owner.name)))
     })

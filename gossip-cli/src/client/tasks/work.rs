@@ -66,7 +66,7 @@ pub(in crate::client) async fn work(socket: PathBuf, args: &WorkArgs, json: bool
         if session.is_ending {
             return session.failure.map_or(Ok(()), Err);
         }
-        STDERR.line("warning: the agent has stopped, and its tasks with it; waiting for it");
+        STDERR.line("warning: the agent has stopped, so its tasks were aborted; waiting for it to restart");
     }
 }
 
@@ -75,7 +75,8 @@ fn reserve_files(slots: u16) {
     let wanted = OTHER_FILES + FILES_PER_SLOT * u64::from(slots);
     if open_files::raise_limit(wanted) != Ok(true) {
         output::warn(&format!(
-            "{slots} slots may need {wanted} open files, and tasks fail without them: lower --slots, or raise `ulimit -Hn`"
+            "{slots} slots may need {wanted} open files, and tasks will fail if the limit is \
+             reached: lower --slots, or raise `ulimit -Hn`"
         ));
     }
 }
@@ -189,7 +190,10 @@ impl<'a> Session<'a> {
                 () = sleep_until(give_up.unwrap_or_else(Instant::now)), if give_up.is_some() => {
                     // An agent that rejects reports is still responsive, so keep waiting until another signal arrives.
                     if self.phase != Phase::Draining || !self.reporter.take_has_repeated() {
-                        return STDERR.line("warning: the agent does not answer: tasks whose results it lacks will run again");
+                        return STDERR.line(
+                            "warning: the agent does not answer; tasks whose results it has not received \
+                             will run again",
+                        );
                     }
                     give_up = None;
                 }
@@ -230,7 +234,10 @@ impl<'a> Session<'a> {
             self.requests.abort_all();
         }
         if self.phase == Phase::Working && phase == Phase::Draining && !self.running.is_empty() {
-            STDERR.line(&format!("ending after the running tasks ({}); another signal stops them", self.running.len()));
+            STDERR.line(&format!(
+                "waiting for the running tasks ({}) to finish before exiting; send another signal to abort them",
+                self.running.len()
+            ));
         }
         self.is_ending = true;
         self.enter(if self.phase == Phase::Working { phase } else { Phase::Stopping });
@@ -305,7 +312,9 @@ impl<'a> Session<'a> {
         self.not_found = self.not_found.take().filter(|_| is_missing);
         if self.not_found.as_mut().is_some_and(|tasks| tasks.insert(task.clone()) && tasks.len() >= NOT_FOUND) {
             let message = format!("the first {NOT_FOUND} tasks all ended with exit code 126 or 127");
-            self.fail(Failure::failed(message).hint("a shell cannot find or start a program of the command"));
+            self.fail(
+                Failure::failed(message).hint("the shell cannot find or execute a program that the command uses"),
+            );
         }
         self.report(task, job::result(ended, order, self.max_result), run.began, run.streamer);
     }

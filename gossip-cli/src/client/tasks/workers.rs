@@ -19,7 +19,7 @@ pub(crate) struct BusySlots {
 
 impl BusySlots {
     /// Explains the mark of a number that is not exact.
-    pub(crate) const LEGEND: &str = "+: tasks of other members may run there, too";
+    pub(crate) const LEGEND: &str = "+: may also be running tasks from other members";
 
     pub(crate) fn of(worker: &Worker, agent: &Info) -> Self {
         let is_local = worker.id == agent.id;
@@ -52,7 +52,7 @@ pub(in crate::client) async fn workers(client: &Client, json: bool) -> Result<()
 }
 
 fn row(worker: &Worker, agent: &Info) -> Vec<String> {
-    let rest = (worker.rests_ms > 0).then(|| format!("rests for {} after failures", seconds(worker.rests_ms)));
+    let rest = (worker.rests_ms > 0).then(|| format!("paused for {} after failures", seconds(worker.rests_ms)));
     let skill_rests: Vec<String> = worker
         .skill_rests_ms
         .iter()

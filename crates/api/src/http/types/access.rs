@@ -1,22 +1,22 @@
 //! Invites and keys of a cluster that has an admin.
 
 plain! {
-    /// List the invites that were used or closed, and the members that came by each.
+    /// List the invites that were used or closed, and the members that joined with each.
     ///
-    /// No HTTP port serves it.
+    /// Not served on HTTP ports.
     // Exhaustive: the request has no body.
     pub struct GetAccess;
-    /// Show an invite with the present key, by which an admin adopts the cluster.
+    /// Show an invite with the current key, which an admin uses to adopt the cluster.
     ///
-    /// No HTTP port serves it.
+    /// Not served on HTTP ports.
     // Exhaustive: the request has no body.
     pub struct GetKeyInvite;
 }
 
 bodies! {
-    /// Spread a list and a key that the admin has signed, and wait until the live members use them.
+    /// Distribute an access list and a key signed by the admin, and wait until the live members use them.
     ///
-    /// It waits for 15 s at most. No HTTP port serves it.
+    /// Waits for at most 15 s. Not served on HTTP ports.
     #[non_exhaustive]
     pub struct ChangeAccess {
         /// The bytes of `gossip_core::access::Grant`, as hexadecimal digits.
@@ -29,10 +29,10 @@ answers! {
     pub struct Access {
         /// The number of changes so far.
         pub number: u64,
-        /// Whether two changes were made at once. The next one merges them.
+        /// Whether two changes were made concurrently. The next change merges them.
         pub has_rival: bool,
         pub invites: Vec<UsedInvite>,
-        /// The live members that have shown no invite of this admin. A change shuts them out.
+        /// Live members that have not presented an invite from this admin. A change locks them out.
         pub without_card: Vec<String>,
         /// The contacts for a new invite.
         pub contacts: Vec<String>,
@@ -45,7 +45,7 @@ answers! {
         pub id: String,
         /// `open`, `expired` or `closed`.
         pub state: String,
-        /// The Unix time of its end.
+        /// The Unix time at which it expires.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub expires_ms: Option<u64>,
         pub members: Vec<InvitedMember>,

@@ -18,25 +18,25 @@ pub struct Object(
 json_for!(Object);
 
 plain! {
-    /// Show the cluster live, as a web page.
+    /// Show the live status page.
     pub struct GetPage;
 
     /// Show the agent's identity, address, state and counters.
     pub struct GetInfo;
 
-    /// Show whether everything is all right, and what to do if not.
+    /// Show the agent's health, and how to fix any problems.
     pub struct GetStatus;
 
     /// Show the configuration in effect.
     pub struct GetConfig;
 
-    /// Show which members use which key of the keyring, and the next step of a key change.
+    /// Show which members use each key in the keyring, and the next step of a key rotation.
     pub struct GetKeyring;
 
     /// Show the agent card of this member, as in the A2A protocol.
     pub struct GetCard;
 
-    /// Show counters and gauges in the text format of Prometheus.
+    /// Show counters and gauges in the Prometheus text format.
     pub struct GetMetrics;
 
     /// Show this document.
@@ -44,7 +44,7 @@ plain! {
 }
 
 words! {
-    /// `warning`: the agent works, but there are problems. `failing`: it cannot do its work.
+    /// `warning`: the agent is working, but there are problems. `failing`: the agent cannot operate correctly.
     pub enum Condition {
         Ok = "ok",
         Warning = "warning",
@@ -54,14 +54,15 @@ words! {
 
 grown! {
     answers {
-        /// The answer with any status other than 200.
+        /// The response body for any status other than 200.
         pub struct Error {
             pub error: String,
             pub hint: Option<String>,
             /// Exit code for the command that sent the request.
             pub exit: u8,
         } adds {
-            /// The kind, for programs, such as `not_found`. Later versions add kinds. Agents up to 0.1.2 send none.
+            /// Machine-readable error kind, such as `not_found`. Later versions may add kinds. Agents up to 0.1.2 omit
+            /// it.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub kind: Option<String>,
             /// With the kind `unknown_field`: the name of the parameter or field.
@@ -74,19 +75,19 @@ grown! {
 
         pub struct Health {
             pub status: Condition,
-            /// False if this agent cannot do its work: for health checks.
+            /// False if this agent cannot operate correctly. Intended for health checks.
             pub healthy: bool,
             pub name: String,
             pub uptime_s: u64,
             pub members: MemberCounts,
             pub convergence: Convergence,
-            /// How many members have the messages of the last minutes. Null: there were none.
+            /// How many members have received the messages of the last few minutes. Null if there were none.
             pub messages: Option<RecentCoverage>,
             pub traffic: Traffic,
             pub keys: usize,
             pub problems: Vec<Problem>,
         } adds {
-            /// Agents up to 0.1.3 send none.
+            /// Agents up to 0.1.3 omit it.
             #[serde(skip_serializing_if = "Vec::is_empty")]
             pub limits: Vec<LimitUsage>,
             /// Memory of the expired keys that are retained for absent members. Agents up to 0.1.5 omit it.
@@ -109,7 +110,7 @@ answers! {
         pub bind: String,
         /// Label of the cluster.
         pub cluster: String,
-        /// Identity of the cluster; null while the member was never in one.
+        /// Identity of the cluster; null if the member has never been in one.
         pub cluster_id: Option<String>,
         /// Address at which other members see this one, if it differs from `addr`.
         pub seen_at: Option<String>,
@@ -140,11 +141,11 @@ answers! {
         pub on_event: Counters,
         /// Query handlers: running, waiting queries, runs by result, and dropped queries.
         pub on_query: Counters,
-        /// Dropped questions and replies of queries, by reason.
+        /// Dropped query requests and replies, by reason.
         pub query_dropped: Counters,
         /// Reloads of the configuration, by result.
         pub reloads: Counters,
-        /// Requests and connections that were refused unread, by reason.
+        /// Requests and connections that were rejected without being read, by reason.
         pub http_refused: Counters,
     }
 
@@ -155,7 +156,7 @@ answers! {
         pub left: usize,
     }
 
-    /// Numbers of tasks: those that wait or run here, and how those that were submitted here have ended.
+    /// Task counts: tasks waiting or running on this agent, and the outcomes of tasks submitted to it.
     pub struct TaskCounts {
         pub waiting: usize,
         pub running: usize,
@@ -183,7 +184,7 @@ answers! {
     }
 
     pub struct DirectInfo {
-        /// Number of direct messages that wait for an acknowledgement.
+        /// Number of direct messages awaiting acknowledgement.
         pub pending: usize,
     }
 
@@ -195,15 +196,15 @@ answers! {
         pub commits: u64,
         /// Number of snapshots since the start.
         pub snapshots: u64,
-        /// Whether writes are refused now, because the disk cannot store them.
+        /// Whether writes are currently rejected because they cannot be stored on disk.
         pub refusing: bool,
         pub last_error: Option<String>,
     }
 
-    /// A limit that ordinary use can reach. It is among the problems from 80 % on.
+    /// A limit that can be reached in normal use. It is reported as a problem once usage reaches 80 %.
     #[non_exhaustive]
     pub struct LimitUsage {
-        /// Such as `keys` or `delayed_tasks`. Later versions add names.
+        /// For example, `keys` or `delayed_tasks`. Later versions may add names.
         pub name: String,
         /// The amount in use. It may exceed `max`.
         pub used: u64,
@@ -215,13 +216,13 @@ answers! {
         pub converged: bool,
         /// Number of members that have all writes.
         pub holding: usize,
-        /// Number of members, without those that left.
+        /// Number of members, excluding those that have left.
         pub known: usize,
-        /// For how long the oldest write has been missing on a member. Null: none is missing.
+        /// How long the oldest write has been missing on a member. Null if no writes are missing.
         pub oldest_ms: Option<u64>,
-        /// Maximum age of the state that this agent reads, compared with the members that it reaches.
+        /// Maximum staleness of this agent's data, relative to the members that it can reach.
         pub staleness_ms: u64,
-        /// Members that lack writes, at most 20, the longest lag first.
+        /// Up to 20 members that are missing writes, longest lag first.
         pub lagging: Vec<Lag>,
     }
 
@@ -237,7 +238,7 @@ answers! {
     pub struct RecentCoverage {
         /// Number of spot checks in which the member had the message.
         pub have: usize,
-        /// Number of spot checks that were answered. A member may be asked several times.
+        /// Number of spot checks that were answered. A member may be checked several times.
         #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub asked: usize,
         #[cfg_attr(feature = "routes", schemars(range(min = 0, max = 1)))]
@@ -254,7 +255,7 @@ answers! {
         pub sent_by_protocol: BytesByProtocol,
     }
 
-    /// Bytes sent, without the headers of packets.
+    /// Bytes sent, excluding packet headers.
     pub struct BytesByProtocol {
         pub membership: u64,
         pub broadcast: u64,
@@ -267,9 +268,9 @@ answers! {
     pub struct Problem {
         /// The kind of the problem, as in the metric `gossip_problems`.
         pub kind: String,
-        /// For how long the problem has lasted, if that is known.
+        /// How long the problem has lasted, if known.
         pub age_ms: Option<u64>,
-        /// Whether this agent cannot do its work.
+        /// Whether the problem prevents this agent from operating correctly.
         pub failure: bool,
         pub problem: String,
         /// The next step.
@@ -294,7 +295,7 @@ answers! {
     pub struct Invite {
         /// The secret string for GOSSIP_INVITE or --invite-file.
         pub invite: String,
-        /// The members that it names.
+        /// The contacts listed in the invite.
         pub contacts: Vec<String>,
         /// Whether a new member also needs a key pair of its own.
         pub needs_key_pair: bool,
@@ -303,7 +304,7 @@ answers! {
     pub struct KeyringLine {
         /// Id of the key, or `unsealed`.
         pub key: String,
-        /// Names of the live members that packets go to by this line.
+        /// Names of the live members whose packets are sent using this keyring line.
         pub members: Vec<String>,
     }
 }

@@ -9,7 +9,7 @@ parameters! {
     pub struct GetAggregates {
         /// Name of the aggregate. Default: list all.
         pub name: Option<String>,
-        /// Answer also for each zone (`zone`) or for each value of this tag.
+        /// Also group the result by zone (`zone`) or by the values of this tag.
         pub by: Option<String>,
         /// Quantile to show, from 0 to 1. Repeatable. Default: 0.5, 0.9, 0.99 and 0.999.
         pub quantile: Vec<f64>,
@@ -34,7 +34,7 @@ bodies! {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
-#[serde(untagged, expecting = "`value` must be a number or a text")]
+#[serde(untagged, expecting = "`value` must be a number or a string")]
 pub enum Contribution {
     Number(f64),
     Text(String),
@@ -121,7 +121,7 @@ answers! {
     }
 
     pub struct Quality {
-        /// Maximum relative error. 0: the answer is exact.
+        /// Maximum relative error; 0 if the result is exact.
         #[serde(deserialize_with = "computed")]
         pub error: f64,
         /// Maximum relative error of quantiles and of the edges of the histogram; 0 if they are exact.
@@ -130,11 +130,11 @@ answers! {
         /// Standard error of `distinct`, relative to it; 0 if it is exact.
         #[cfg_attr(feature = "routes", schemars(range(min = 0)))]
         pub distinct_error: f64,
-        /// Number of live members whose value is in the answer.
+        /// Number of live members whose value is included in the result.
         pub covered: usize,
         /// Number of live members.
         pub known: usize,
-        /// Number of live members whose value has another type than most, or is invalid.
+        /// Number of live members whose value is invalid, or has a different type from most others.
         pub refused: usize,
         /// Time since the oldest value was contributed.
         pub oldest_ms: u64,

@@ -3,7 +3,7 @@
 use crate::http::codec::whole;
 
 plain! {
-    /// Show the committee, and whether it can decide.
+    /// Show the committee, and whether it can make decisions.
     pub struct GetCommittee;
 
     /// List locks and roles.
@@ -15,23 +15,23 @@ parameters! {
     pub struct ListDecisions {
         /// Only this proposal.
         pub id: Option<u64>,
-        /// Answer once there is an outcome, or after this time.
+        /// Respond once there is an outcome, or after this time.
         #[cfg_attr(feature = "routes", schemars(range(max = 60_000)))]
         pub wait_ms: Option<u64>,
     }
 
-    /// Read a key that the committee writes.
+    /// Read an agreed (linearizable) key.
     pub struct GetAgreed {
         /// The key.
         pub key: String,
-        /// Answer at once, with the value that this agent knows. Otherwise the answer contains every earlier write.
+        /// Respond immediately with this agent's local value. Otherwise, the response reflects every earlier write.
         pub local: bool,
         /// Maximum time to wait for the committee.
         #[cfg_attr(feature = "routes", schemars(extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
-    /// Have the committee delete a key.
+    /// Delete an agreed (linearizable) key.
     pub struct DeleteAgreed {
         /// The key.
         pub key: String,
@@ -42,7 +42,7 @@ parameters! {
         pub timeout_ms: Option<u64>,
     }
 
-    /// List the keys that the committee writes, as this agent knows them.
+    /// List the agreed keys from this agent's local copy.
     pub struct ListAgreed {
         /// Only keys that start with this prefix.
         pub prefix: Option<String>,
@@ -56,7 +56,7 @@ bodies! {
         /// Claims a role, for which members are elected.
         #[serde(default)]
         pub role: bool,
-        /// A note for people, of at most 256 bytes.
+        /// A human-readable note, at most 256 bytes.
         #[serde(default)]
         pub note: String,
         /// A waiter gets `holder` and `place` instead of `lock`, which lists all waiters. It is much cheaper.
@@ -67,7 +67,7 @@ bodies! {
         pub timeout_ms: Option<u64>,
     }
 
-    /// Put a text to the vote. The voters are fixed from now on, and the committee counts.
+    /// Start a vote on a proposal. The set of voters is fixed at this point, and the committee counts the votes.
     pub struct Propose {
         /// At most 8192 bytes.
         pub text: String,
@@ -79,11 +79,11 @@ bodies! {
         pub tags: Vec<String>,
         /// Instead of `percent`: a fraction, such as `3/4`.
         pub fraction: Option<String>,
-        /// Share of the voters that has to agree.
+        /// Percentage of the voters that must agree.
         #[serde(default, deserialize_with = "whole")]
         #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 100), extend("default" = 66)))]
         pub percent: Option<u64>,
-        /// Time for which it is open.
+        /// How long the proposal stays open.
         #[serde(default, deserialize_with = "whole")]
         #[cfg_attr(feature = "routes", schemars(extend("default" = 86_400_000)))]
         pub open_ms: Option<u64>,
@@ -93,7 +93,7 @@ bodies! {
         pub timeout_ms: Option<u64>,
     }
 
-    /// Vote for this agent.
+    /// Cast this agent's vote.
     pub struct Vote {
         pub id: u64,
         pub yes: bool,
@@ -106,7 +106,7 @@ bodies! {
         pub timeout_ms: Option<u64>,
     }
 
-    /// Have the committee write a key.
+    /// Write an agreed (linearizable) key.
     pub struct SetAgreed {
         /// 1 to 256 bytes.
         pub key: String,
@@ -148,17 +148,17 @@ words! {
 }
 
 variants! {
-    /// One line about a claim. `since_ms` is the time since the agent wrote the previous line: a reader that was stopped
-    /// can tell by it how old a line is.
+    /// One line about a claim. `since_ms` is the time since the agent wrote the previous line, which lets a reader that
+    /// was paused work out how old a line is.
     #[serde(tag = "event", rename_all = "lowercase")]
     pub enum ClaimLine {
         Waiting {
             /// The lock and its holder. Null with `brief`.
             lock: Option<Lock>,
-            /// With `brief`: the member that has the lock.
+            /// With `brief`: the member that holds the lock.
             #[serde(skip_serializing_if = "Option::is_none")]
             holder: Option<String>,
-            /// With `brief`: the place in the queue. 1 is next.
+            /// With `brief`: the position in the queue, where 1 is next.
             #[serde(skip_serializing_if = "Option::is_none")]
             place: Option<usize>,
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -167,13 +167,13 @@ variants! {
         Granted {
             /// The fencing token.
             token: u64,
-            /// The time after which the holder has to stop, unless another line extends it.
+            /// The time after which the holder must stop, unless another line extends it.
             valid_ms: u64,
             #[serde(skip_serializing_if = "Option::is_none")]
             since_ms: Option<u64>,
         },
         Lost {
-            /// Whether the agent is stopping. Otherwise it has missed its lease.
+            /// Whether the agent is stopping. If false, it failed to renew its lease.
             #[serde(default)]
             stopping: bool,
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -195,14 +195,14 @@ grown! {
             #[serde(default)]
             #[cfg_attr(feature = "routes", schemars(length(max = 13)))]
             pub members: Vec<String>,
-            /// Instead of `members`: the committee grows to this size by itself.
+            /// Instead of `members`: the committee grows to this size automatically.
             #[serde(default, deserialize_with = "whole")]
             #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 13)))]
             pub size: Option<u64>,
             /// Tags that its members must have, as KEY=VALUE. Without `size`, all of them are chosen, once.
             #[serde(default)]
             pub tags: Vec<String>,
-            /// Tolerate members that lie. Only a new committee can do so.
+            /// Tolerate Byzantine members. This can only be set for a new committee.
             #[serde(default)]
             pub byzantine: bool,
             /// Maximum time to wait for the committee.
@@ -210,8 +210,8 @@ grown! {
             #[cfg_attr(feature = "routes", schemars(extend("default" = 10_000)))]
             pub timeout_ms: Option<u64>,
         } adds {
-            /// Change the members even if too few of them can vote for a majority.
-            /// Without `size`, also found a committee if this agent has refused keys.
+            /// Change the members even if too few of them are available for a majority. Without `size`, also create a
+            /// committee even if this agent has refused keys.
             #[serde(default, skip_serializing_if = "std::ops::Not::not")]
             pub force: bool,
         }
@@ -221,7 +221,7 @@ grown! {
         pub struct Locks {
             pub locks: Vec<Lock>,
         } adds {
-            /// Set if no majority has confirmed this list, so that it may be out of date.
+            /// Set if no majority has confirmed this list, in which case it may be out of date.
             #[serde(skip_serializing_if = "std::ops::Not::not")]
             pub stale: bool,
         }
@@ -229,7 +229,7 @@ grown! {
         pub struct Decisions {
             pub decisions: Vec<Decision>,
         } adds {
-            /// Set if no majority has confirmed this list, so that it may be out of date.
+            /// Set if no majority has confirmed this list, in which case it may be out of date.
             #[serde(skip_serializing_if = "std::ops::Not::not")]
             pub stale: bool,
         }
@@ -237,7 +237,7 @@ grown! {
         pub struct AgreedKeys {
             pub entries: Vec<Agreed>,
         } adds {
-            /// Set if no majority has confirmed this list, so that it may be out of date.
+            /// Set if no majority has confirmed this list, in which case it may be out of date.
             #[serde(skip_serializing_if = "std::ops::Not::not")]
             pub stale: bool,
         }
@@ -247,22 +247,22 @@ grown! {
 answers! {
     pub struct Committee {
         pub members: Vec<CommitteeMember>,
-        /// The number of the last decision that this agent knows.
+        /// The number of the latest decision known to this agent.
         pub height: u64,
         /// The member that proposes the next decision.
         pub leader: Option<String>,
         pub mode: Mode,
-        /// Whether it tolerates members that lie.
+        /// Whether the committee tolerates Byzantine members.
         pub byzantine: bool,
-        /// Members that are proved to have lied.
+        /// Members with proven Byzantine behaviour.
         pub liars: Vec<Liar>,
-        /// Number of seats that may still fail. Null without a majority.
+        /// Number of additional seat failures that the committee can tolerate. Null if there is no majority.
         pub spare: Option<usize>,
-        /// Number of decisions that this agent took part in since its start.
+        /// Number of decisions that this agent has taken part in since it started.
         pub decisions: u64,
-        /// Number of their rounds.
+        /// Number of rounds that those decisions took.
         pub rounds: u64,
-        /// Their mean time.
+        /// Mean duration of those decisions.
         pub decide_ms: Option<f64>,
     }
 
@@ -271,16 +271,17 @@ answers! {
         pub id: String,
         /// Whether it may vote.
         pub seat: bool,
-        /// Whether it shall have a seat. If it has one nevertheless, it leaves once the new members have joined.
+        /// Whether it is meant to have a seat. If false and it still has one, it leaves once the new members have
+        /// joined.
         pub wanted: bool,
         pub live: bool,
-        /// Share of the last decisions for which its vote came, if it was needed. Only a seat can tell.
+        /// Fraction of recent decisions in which its vote arrived when it was needed. Only seats can measure this.
         pub participation: Option<f64>,
     }
 
     pub struct Liar {
         pub name: String,
-        /// The decision about which it has signed two different votes.
+        /// The decision for which it signed two conflicting votes.
         pub height: u64,
     }
 
@@ -288,11 +289,11 @@ answers! {
         pub name: String,
         /// Whether it is a role, for which members are elected.
         pub role: bool,
-        /// The fencing token: higher for each holder.
+        /// The fencing token, which increases with each holder.
         pub token: u64,
         pub holder: Option<String>,
         pub note: Option<String>,
-        /// Claims that wait, in order.
+        /// Waiting claims, in order.
         pub waiting: Vec<Waiter>,
     }
 
@@ -337,7 +338,7 @@ answers! {
         /// The value as hexadecimal digits, if it is not text.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub value_hex: Option<String>,
-        /// Grows with each write.
+        /// Increases with each write.
         pub version: u64,
         /// Member that wrote it.
         pub by: String,

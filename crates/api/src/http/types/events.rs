@@ -14,7 +14,7 @@ parameters! {
     pub struct WatchEvents {
         /// Only events of this kind. Repeatable: any may match. `start` and `lagged` are always sent.
         pub kind: Vec<EventKind>,
-        /// Include recent messages from before, oldest first.
+        /// Include recent past messages, oldest first.
         pub history: bool,
     }
 }
@@ -62,7 +62,7 @@ words! {
         Lagged = "lagged",
     }
 
-    /// The change of a member.
+    /// A membership change.
     pub enum MemberChange {
         Up = "up",
         Updated = "updated",
@@ -88,13 +88,13 @@ impl EventKind {
 
 impl Scalar for EventKind {
     fn parse(_: &str, text: &str) -> Result<Self, Invalid> {
-        let hint = || Some(format!("the kinds are {}", Self::names()));
+        let hint = || Some(format!("valid kinds are {}", Self::names()));
         Self::named(text).ok_or_else(|| Invalid { message: format!("unknown kind of event `{text}`"), hint: hint() })
     }
 }
 
 variants! {
-    /// One line. The field `event` has its kind.
+    /// One line of the stream. The `event` field identifies its kind.
     #[serde(tag = "event", rename_all = "lowercase")]
     pub enum Event {
         Start { name: String },
@@ -139,7 +139,7 @@ variants! {
         Key(KeyChange),
         Leader {
             role: String,
-            /// Null if nobody leads.
+            /// Null if there is no leader.
             leader: Option<String>,
             /// Fencing token of the leader.
             token: Option<u64>,
@@ -223,9 +223,9 @@ answers! {
 
     #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct Divergence {
-        /// Number of members that lack writes.
+        /// Number of members that are missing writes.
         pub lagging: usize,
-        /// Number of members, without those that left.
+        /// Number of members, excluding those that have left.
         pub known: usize,
     }
 

@@ -26,8 +26,9 @@ parameters! {
         pub own: bool,
         /// Delete only if this version is the key's only last write, as far as this agent sees it. Otherwise status 412.
         pub if_version: Option<String>,
-        /// Members that must have the write before it is answered: a number of other members, all live ones, or a
-        /// majority of the live ones, including this one. The answer shows whether this was reached in time.
+        /// Members that must acknowledge the write before the agent responds: a number of other members, all live
+        /// members, or a majority of the live members including this one. The response shows whether this was achieved
+        /// before the timeout.
         #[cfg_attr(feature = "routes", schemars(regex(pattern = QUORUM)))]
         pub wait: Option<String>,
         /// Maximum time to wait, in milliseconds. Only with `wait`.
@@ -37,7 +38,7 @@ parameters! {
 
     /// List keys and values.
     ///
-    /// A long list is sent in pieces. Keys that are written or deleted meanwhile may be missing.
+    /// A long list is sent in chunks. Keys that are written or deleted in the meantime may be missing.
     pub struct ListKeys {
         /// Only keys with this prefix; @NAME/ selects the own keys of member NAME.
         pub prefix: Option<String>,
@@ -93,8 +94,8 @@ bodies! {
         /// Use this member's own keys.
         #[serde(default)]
         pub own: bool,
-        /// Time in milliseconds after which the key is removed everywhere, unless it is written again.
-        /// With `"run"` an own key ends with this run of the agent.
+        /// Time in milliseconds after which the key is removed everywhere, unless it is written again. With `"run"`, an
+        /// own key is removed when this run of the agent ends.
         #[serde(default, serialize_with = "lifetime::write_request", deserialize_with = "lifetime::read_request")]
         #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_run))]
         pub expires_ms: Option<u64>,
@@ -103,8 +104,9 @@ bodies! {
         pub if_absent: bool,
         /// Write only if this version is the key's only last write, as far as this agent sees it. Otherwise status 412.
         pub if_version: Option<String>,
-        /// Members that must have the write before it is answered: a number of other members, all live ones, or a
-        /// majority of the live ones, including this one. The answer shows whether this was reached in time.
+        /// Members that must acknowledge the write before the agent responds: a number of other members, all live
+        /// members, or a majority of the live members including this one. The response shows whether this was achieved
+        /// before the timeout.
         #[cfg_attr(feature = "routes", schemars(regex(pattern = QUORUM)))]
         pub wait: Option<String>,
         /// Maximum time to wait, in milliseconds. Only with `wait`.
@@ -112,7 +114,7 @@ bodies! {
         pub timeout_ms: Option<u64>,
     }
 
-    /// Change a typed value: count, add to a set, write a field of a map.
+    /// Update a typed value: increment a counter, add to a set, or write a field of a map.
     pub struct ChangeKey {
         /// A shared key, at most 255 bytes; it may not start with @.
         pub key: String,
@@ -120,8 +122,8 @@ bodies! {
         /// Use this member's own keys.
         #[serde(default)]
         pub own: bool,
-        /// Time in milliseconds after which the key is removed everywhere, unless it is written again.
-        /// With `"run"` an own key ends with this run of the agent.
+        /// Time in milliseconds after which the key is removed everywhere, unless it is written again. With `"run"`, an
+        /// own key is removed when this run of the agent ends.
         #[serde(default, serialize_with = "lifetime::write_request", deserialize_with = "lifetime::read_request")]
         #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_run))]
         pub expires_ms: Option<u64>,
@@ -130,8 +132,9 @@ bodies! {
         pub if_absent: bool,
         /// Write only if this version is the key's only last write, as far as this agent sees it. Otherwise status 412.
         pub if_version: Option<String>,
-        /// Members that must have the write before it is answered: a number of other members, all live ones, or a
-        /// majority of the live ones, including this one. The answer shows whether this was reached in time.
+        /// Members that must acknowledge the write before the agent responds: a number of other members, all live
+        /// members, or a majority of the live members including this one. The response shows whether this was achieved
+        /// before the timeout.
         #[cfg_attr(feature = "routes", schemars(regex(pattern = QUORUM)))]
         pub wait: Option<String>,
         /// Maximum time to wait, in milliseconds. Only with `wait`.
@@ -139,7 +142,7 @@ bodies! {
         pub timeout_ms: Option<u64>,
     }
 
-    /// Write many keys; the limit is 1 MiB at a TCP port and 80 MiB at the socket.
+    /// Write multiple keys; the limit is 1 MiB on a TCP port and 80 MiB on the socket.
     ///
     /// If any key cannot be written, none is.
     pub struct ImportKeys {
@@ -149,8 +152,8 @@ bodies! {
         /// Write the entries as this member's own keys.
         #[serde(default)]
         pub own: bool,
-        /// Write nothing, but check that all entries could be written after this number of other new keys. Clients check
-        /// all parts of a large import before they write the first one.
+        /// Write nothing, but check that all entries could be written after this many other new keys. Clients check all
+        /// parts of a large import before they write the first one.
         pub check: Option<usize>,
     }
 
@@ -177,7 +180,7 @@ impl Default for Change {
 }
 
 words! {
-    /// Method of a comparison: equal fingerprints, cells of a rateless IBLT, or ranges of keys.
+    /// The comparison method: matching fingerprints, rateless IBLT cells, or key ranges.
     pub enum DiffMethod {
         Fingerprint = "fingerprint",
         Cells = "cells",
@@ -188,7 +191,7 @@ words! {
 variants! {
     #[serde(untagged)]
     pub enum ImportOutcome {
-        /// The answer to a check.
+        /// The response to a check.
         Checked {
             /// Number of new keys, including those counted by `check`.
             new: usize,
@@ -196,7 +199,7 @@ variants! {
         Imported(Imported),
     }
 
-    /// One line. The field `event` has its kind.
+    /// One line of the stream. The `event` field identifies its kind.
     #[serde(tag = "event", rename_all = "lowercase")]
     #[cfg_attr(feature = "routes", schemars(rename = "Change"))]
     pub enum WatchLine {
@@ -239,11 +242,11 @@ answers! {
         pub content: Typed,
         /// Version of the last write.
         pub version: String,
-        /// Versions of the last writes, if there are several at the same time.
+        /// Versions of the latest writes, if several are concurrent.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub versions: Vec<String>,
-        /// Values that were written at the same time, if there are several. `value` is the latest of them by the
-        /// writers' clocks.
+        /// Concurrently written values, if there are several. `value` is the latest of them according to the writers'
+        /// clocks.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub siblings: Vec<Sibling>,
         /// Time in milliseconds until the key is removed, if it expires. `THIS_RUN_MS` if it ends with its run.
@@ -260,7 +263,7 @@ answers! {
         pub version: String,
     }
 
-    /// A write. After a change of a typed value it has the new value, if one is left.
+    /// The result of a write. After an update to a typed value, it includes the new value, if there is one.
     pub struct Written {
         pub key: String,
         /// The version of the write.
@@ -273,11 +276,12 @@ answers! {
 
     /// Acknowledgements, with the names of the members. Only with `wait`.
     pub struct Acks {
-        /// Whether enough members acknowledged the write in time. It is made in any case.
+        /// Whether enough members acknowledged the write before the timeout. The write is applied either way.
         pub enough: bool,
         /// Other members that have the write.
         pub have: Vec<String>,
-        /// Members that were alive when the write was made and have not acknowledged it. They may have it.
+        /// Members that were alive at the time of the write and have not acknowledged it. They may still have received
+        /// it.
         pub missing: Vec<String>,
     }
 
@@ -300,11 +304,11 @@ answers! {
         pub bytes: usize,
         /// The version of the last write.
         pub version: Option<String>,
-        /// Number of entries left out, if there are any.
+        /// Number of skipped entries, if any.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub left_out: Option<usize>,
-        /// Reason for the first one left out.
+        /// The reason why the first of them was skipped.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub why: Option<String>,
     }
@@ -313,7 +317,8 @@ answers! {
         pub member: String,
         /// Whether both have the same keys.
         pub equal: bool,
-        /// Whether all differences are counted. At most 8192 keys are, and only those that arrived in time.
+        /// Whether all differences were counted. At most 8192 keys are counted, and only those received before the
+        /// timeout.
         pub complete: bool,
         pub way: DiffMethod,
         /// Number of keys that only this agent had.

@@ -27,7 +27,7 @@ parameters! {
         pub why: Option<String>,
     }
 
-    /// Show the secret string with which a new member joins. Only the Unix socket serves this route.
+    /// Show the invite, a secret that new members use to join. Only the Unix socket serves this route.
     pub struct GetInvite {
         /// A member to join through, HOST or HOST:PORT. Repeatable. Default: this agent and two others.
         pub contact: Vec<String>,
@@ -43,14 +43,14 @@ parameters! {
 }
 
 bodies! {
-    /// Join a cluster through other members; one that answers is enough.
+    /// Join a cluster through other members; one response is enough.
     pub struct Join {
         /// Each as `HOST[:PORT]`.
         #[cfg_attr(feature = "routes", schemars(length(min = 1)))]
         pub contacts: Vec<String>,
     }
 
-    /// Mark a member that is down as left, on all members; a live one is refused.
+    /// Mark a member that is down as left, on all members. Live members are rejected.
     pub struct ForceLeave {
         /// Name or id of the member.
         pub member: String,
@@ -76,7 +76,7 @@ words! {
 
 impl Scalar for Status {
     fn parse(_: &str, text: &str) -> Result<Self, Invalid> {
-        let hint = || Some("a status is alive, suspect, down or left".into());
+        let hint = || Some("the status must be alive, suspect, down or left".into());
         Self::named(text).ok_or_else(|| Invalid { message: format!("unknown status `{text}`"), hint: hint() })
     }
 }
@@ -92,7 +92,7 @@ grown! {
             /// 128 bits as hexadecimal digits.
             pub id: String,
             pub addr: String,
-            /// Number that is higher in each run of the member.
+            /// A number that increases each time the member starts.
             pub generation: u64,
             pub incarnation: u64,
             pub status: Status,
@@ -101,18 +101,18 @@ grown! {
             pub local: bool,
             /// Zone of the member; empty if it has none or is not known yet.
             pub zone: String,
-            /// Whether it is a neighbour of this agent in broadcast's overlay.
+            /// Whether it is a neighbour of this agent in the broadcast overlay.
             pub neighbour: bool,
             /// Whether the member has a key pair; missing if this agent has none.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub signed: Option<bool>,
             #[serde(skip_serializing_if = "Option::is_none")]
             pub why: Option<Why>,
-            /// How this agent reaches the member; missing if it is simply reached at its address, or is not live.
+            /// How this agent reaches the member; omitted if it is reached directly at its address, or is not live.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub route: Option<MemberRoute>,
         } adds {
-            /// Version of the member's program; null for 0.1.2 and earlier, and while it is not known.
+            /// The member's software version; null for 0.1.2 and earlier, or if it is not yet known.
             pub version: Option<String>,
             /// Whether the member has a data directory; null as for `version`.
             pub has_data_dir: Option<bool>,
@@ -121,19 +121,20 @@ grown! {
 }
 
 answers! {
-    /// The way to a member behind a cut link or NAT. In this agent's own row: the way to this agent.
+    /// The route to a member behind NAT or a broken link. In this agent's own row, the route to this agent.
     pub struct MemberRoute {
         /// Id of the member that relays the packets; null if they need none.
         pub via: Option<String>,
-        /// Observed address that is used in place of the member's own. For this agent: where its best relay sees it.
+        /// Observed address that is used instead of the member's advertised address. For this agent, the address that
+        /// its best relay observes.
         pub address: Option<String>,
         /// Whether all packets go over TCP.
         pub tcp_only: bool,
-        /// Whether the member says that others cannot reach it at its address.
+        /// Whether the member reports that it is not reachable at its address.
         pub behind_nat: bool,
-        /// Ids of the relays that the member names.
+        /// Ids of the relays that the member advertises.
         pub relays: Vec<String>,
-        /// Whether the member is alive, but no way to it was found.
+        /// Whether the member is alive, but no route to it was found.
         pub unreachable: bool,
         /// Whether no second relay is known.
         pub only_way: bool,
@@ -142,7 +143,7 @@ answers! {
     /// Reasons for the status. Only with the parameter `why`.
     pub struct Why {
         pub verdict: Option<Verdict>,
-        /// Time since the member is down according to this agent, in milliseconds.
+        /// How long this agent has considered the member down, in milliseconds.
         pub down_ms: Option<u64>,
         /// Time since its last ping to this agent, in milliseconds; null if there was none.
         pub pinged_ms: Option<u64>,
@@ -153,9 +154,9 @@ answers! {
     /// Verdict on a member that is down, or was down before it was marked as left.
     pub struct Verdict {
         pub by: Person,
-        /// Member that first reported the silence to this agent.
+        /// Member that first reported to this agent that the member was unresponsive.
         pub accused: Option<Person>,
-        /// Members that got no answer either, as far as this agent knows.
+        /// Other members that also got no response, as far as this agent knows.
         pub confirmed: Vec<Person>,
     }
 
@@ -225,13 +226,13 @@ answers! {
         pub working: usize,
         /// Links that do not work in the direction from `from` to `to`.
         pub broken: Vec<BrokenLink>,
-        /// Live members that nobody hears.
+        /// Live members that no member has heard from.
         pub unheard: Vec<String>,
-        /// Live members that others hear, but that did not report. They may not be agents.
+        /// Live members that others can reach, but that did not report. They may not be agents.
         pub silent: Vec<String>,
         /// Members that are down according to this agent.
         pub down: Vec<String>,
-        /// Members that reported, although another one shows them as down.
+        /// Members that reported, although another member considers them down.
         pub contested: Vec<Contested>,
         /// Members that reach each other through a relay. Unless one is behind NAT, their link is also in `broken`.
         pub relayed: Vec<RelayedLink>,

@@ -9,9 +9,9 @@ use crate::http::codec::whole;
 parameters! {
     /// Read messages that members sent to this agent: one JSON object per line.
     ///
-    /// The first line is the event `start`. Waiting messages follow, and then new ones as they arrive. Each message is
-    /// sent once, to one reader at a time; a second reader is refused. If 1024 messages wait and nobody reads, senders
-    /// get the error that the inbox is full.
+    /// The first line is the event `start`. Queued messages follow, and then new ones as they arrive. Each message is
+    /// sent once, to one reader at a time; a second reader is rejected. If 1024 messages are queued and there is no
+    /// reader, senders get an error that the inbox is full.
     pub struct ReadInbox {
         /// Stop after this number of messages.
         pub count: Option<NonZeroU64>,
@@ -38,7 +38,7 @@ bodies! {
         /// Deliver the message after earlier ordered messages of this agent, on every member.
         #[serde(default)]
         pub ordered: bool,
-        /// Answer when this share of the other members have the message with 95 % confidence, or after the timeout.
+        /// Respond once this fraction of the other members has the message with 95 % confidence, or after the timeout.
         #[cfg_attr(feature = "routes", schemars(range(min = 0, max = 1)))]
         pub wait_coverage: Option<f64>,
         /// Maximum time to wait, in milliseconds. Only with `wait_coverage`.
@@ -49,8 +49,8 @@ bodies! {
 
     /// Send many messages of one topic to all members.
     ///
-    /// They are sent in order, and the request waits while the cluster has no room for the next one. The answer says how
-    /// many were sent. If not even the first one was, the answer is an error.
+    /// Messages are sent in order, and the request blocks under backpressure. The response reports how many were sent.
+    /// If none were sent, the response is an error.
     pub struct PublishMany {
         /// At most 255 bytes.
         pub topic: String,
@@ -67,7 +67,7 @@ bodies! {
         /// Deliver each message after earlier ordered messages of this agent, on every member.
         #[serde(default)]
         pub ordered: bool,
-        /// Maximum time to wait for room, in milliseconds.
+        /// Maximum time to wait under backpressure, in milliseconds.
         #[serde(default, deserialize_with = "whole")]
         #[cfg_attr(feature = "routes", schemars(range(min = 0, max = 60_000), extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
@@ -79,10 +79,10 @@ bodies! {
         pub version: String,
     }
 
-    /// Send a message to one member, and answer when it is delivered.
+    /// Send a message to one member, and respond once it is delivered.
     ///
-    /// The message is repeated until the member acknowledges it, for at most direct.timeout. If it is not delivered, the
-    /// error has the reason.
+    /// The message is retransmitted until the member acknowledges it, for at most direct.timeout. If it is not
+    /// delivered, the error gives the reason.
     pub struct SendMessage {
         /// Name or id of the member.
         pub to: String,
@@ -105,16 +105,16 @@ bodies! {
 
     /// Remove reserved messages from the inbox.
     ///
-    /// Removes the message of the receipt, and all before it. A receipt may be sent again, but not after a restart of the
-    /// agent.
+    /// Removes the message with this receipt and all earlier messages. A receipt can be sent again, but not after the
+    /// agent has restarted.
     pub struct AcknowledgeMessages {
         /// `receipt` of the last message to remove.
         pub receipt: String,
     }
 
-    /// Ask all members, or some of them, and stream their replies: one JSON object per line.
+    /// Query all members, or some of them, and stream their replies: one JSON object per line.
     ///
-    /// The answer ends when all members have answered, failed or reported that they have no handler, or after the
+    /// The response ends when all members have answered, failed or reported that they have no handler, or after the
     /// timeout.
     pub struct Query {
         /// Name of the query, as in `on_query`.
@@ -132,18 +132,18 @@ bodies! {
         pub timeout_ms: Option<u64>,
     }
 
-    /// Answer the queries of a name: one JSON object per line, as long as the client reads.
+    /// Handle queries with a given name: one JSON object per line, for as long as the client reads.
     ///
-    /// The first line is the event `start`. Answer each question with /v1/query/answer. A name that has a handler at
-    /// this agent is refused.
+    /// The first line is the event `start`. Answer each query with /v1/query/answer. The request is rejected if the
+    /// name already has a handler on this agent.
     pub struct ServeQuery {
         /// Name of the query.
         pub name: String,
     }
 
-    /// Answer a question of /v1/query/serve.
+    /// Answer a query received from /v1/query/serve.
     pub struct AnswerQuestion {
-        /// Number of the question.
+        /// The number of the query.
         pub question: u64,
         /// Text.
         pub data: Option<String>,
@@ -154,7 +154,7 @@ bodies! {
     }
 }
 
-/// Urgent messages use more links, bulk messages are sent when nothing else waits.
+/// Urgent messages use more links. Bulk messages are sent only when nothing else is queued.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
@@ -195,16 +195,16 @@ variants! {
         Unknown,
     }
 
-    /// One line for a program that answers queries.
+    /// One line of the stream sent to a query handler.
     #[serde(tag = "event", rename_all = "lowercase")]
     pub enum Question {
         Start,
         Question {
-            /// Number for /v1/query/answer.
+            /// The number to pass to /v1/query/answer.
             question: u64,
-            /// Name of the member that asks.
+            /// Name of the member that sent the query.
             from: String,
-            /// Time for which that member still waits.
+            /// Time remaining until the query times out.
             time_left_ms: u64,
             /// Text.
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -260,22 +260,22 @@ answers! {
 
     pub struct PublishedMany {
         pub topic: String,
-        /// Number of payloads that were sent, from the first one on.
+        /// Number of payloads that were sent, counting from the first.
         pub published: usize,
         /// Version of the last message that was sent.
         pub last: String,
-        /// The reason why the next payload was not sent. Only if some are left.
+        /// The reason why the next payload was not sent. Only present if some payloads remain.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub stopped: Option<String>,
     }
 
     /// Coverage of the message. Only with `wait_coverage`.
     pub struct Coverage {
-        /// Whether the requested share was confirmed.
+        /// Whether the requested coverage was confirmed.
         pub reached: bool,
-        /// Share of the sampled members that have the message.
+        /// Fraction of the sampled members that have the message.
         pub estimate: f64,
-        /// Share of all other members that have the message at least, with 95 % confidence.
+        /// Lower bound on the fraction of other members that have the message, with 95 % confidence.
         pub at_least: f64,
         pub have: usize,
         pub asked: usize,

@@ -5,18 +5,19 @@ use super::workers::Run;
 bodies! {
     /// Open a pool for the workers of one process: one JSON object per line, as long as the client reads.
     ///
-    /// The first line is the event `start`. Then add workers with PUT. If the stream ends, open a new pool, and name the
-    /// runs that go on. The agent adopts them, also after its restart.
+    /// The first line is the event `start`. Then add workers with PUT. If the stream ends, open a new pool, and list
+    /// the runs that are still in progress. The agent adopts them, even after a restart.
     #[non_exhaustive]
     pub struct OpenPool {
-        /// The process goes on when the agent stops. Its tasks then wait 20 s for their adoption, before they start elsewhere.
+        /// The process keeps running when the agent stops. Its tasks then wait 20 s to be adopted before they are
+        /// restarted elsewhere.
         #[serde(default)]
         pub outlives_agent: bool,
     }
 
     /// Set the workers of a pool.
     ///
-    /// The request can be repeated. Status 404: the pool has closed.
+    /// The request is safe to retry. Status 404 means that the pool has closed.
     #[non_exhaustive]
     pub struct UpdatePool {
         /// `pool` of the event `start`.
@@ -24,9 +25,10 @@ bodies! {
         /// All workers. One that is no longer listed is removed.
         #[cfg_attr(feature = "routes", schemars(length(max = 1024)))]
         pub workers: Vec<PoolWorker>,
-        /// Number of tasks that they run at a time, together. Default: no limit.
+        /// Maximum number of tasks that all workers combined run concurrently. Default: no limit.
         pub slots: Option<u16>,
-        /// The process is about to stop as planned. The runs that it has when it goes away use no try.
+        /// The process is about to shut down gracefully. Runs that are in progress when it disconnects do not use an
+        /// attempt.
         #[serde(default)]
         pub stopping: bool,
     }
@@ -34,18 +36,20 @@ bodies! {
     /// One worker of a pool. Only its slots can change.
     #[non_exhaustive]
     pub struct PoolWorker {
-        /// A number that the client chooses. The worker's orders have it.
+        /// A number chosen by the client, which is included in every line for this worker.
         pub worker: u32,
         /// Skills of this worker.
         #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 16)))]
         pub can: Vec<String>,
-        /// Number of tasks to run at a time. Without slots the worker finishes its tasks, and gets no more.
+        /// Number of tasks to run concurrently. With zero slots, the worker finishes its tasks and receives no new
+        /// ones.
         pub slots: u16,
         /// As for /v1/tasks/work.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 100)))]
         pub max_load: Option<u8>,
-        /// The `ticket` of each run from an earlier pool whose end is not confirmed. Its parts have to be sent again.
+        /// The `ticket` of each run from an earlier pool whose completion has not been confirmed. Its parts must be
+        /// sent again.
         #[serde(default)]
         pub runs: Vec<String>,
     }
@@ -70,7 +74,7 @@ answers! {
     #[cfg_attr(feature = "routes", schemars(inline))]
     #[non_exhaustive]
     pub struct Pool {
-        /// Id of the pool. No other start of the agent uses it.
+        /// Id of the pool, which is unique across restarts of the agent.
         pub pool: String,
     }
 
@@ -78,7 +82,7 @@ answers! {
     #[non_exhaustive]
     pub struct PoolRun {
         pub worker: u32,
-        /// Names the run in a later pool.
+        /// Identifies the run in a later pool.
         pub ticket: String,
         #[serde(flatten)]
         pub run: Run,
@@ -88,7 +92,7 @@ answers! {
     #[non_exhaustive]
     pub struct PoolStop {
         pub worker: u32,
-        /// A task whose result nobody needs any more.
+        /// A task whose result is no longer needed.
         pub task: String,
     }
 }

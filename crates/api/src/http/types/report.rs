@@ -3,7 +3,7 @@
 use super::agent::Counters;
 
 plain! {
-    /// Sum up the last 24 hours of this agent: health, members, traffic, tasks and problems.
+    /// Summarise this agent's last 24 hours: health, members, traffic, tasks and problems.
     pub struct GetReport;
 }
 
@@ -23,28 +23,28 @@ answers! {
 
     pub struct Period {
         pub from_ms: u64,
-        /// Time for which the agent ran.
+        /// How long the agent was running.
         pub running_ms: u64,
         /// The part of that time in which it had a problem.
         pub troubled_ms: u64,
         /// Lowest and highest number of members that were alive.
         pub least_alive: usize,
         pub most_alive: usize,
-        /// Counts by name, such as `starts`, `bytes_sent` and `tasks_done`. Those of zero are left out.
+        /// Counts by name, such as `starts`, `bytes_sent` and `tasks_done`. Zero counts are omitted.
         pub counts: Counters,
     }
 
     pub struct PastProblem {
         /// As in `/v1/status`.
         pub kind: String,
-        /// Its description at its worst.
+        /// The description of the problem when it was most severe.
         pub problem: String,
-        /// Whether the agent could not do its work.
+        /// Whether the problem prevented the agent from operating correctly.
         pub failure: bool,
         pub from_ms: u64,
         /// The last time at which it was seen.
         pub to_ms: u64,
-        /// Whether it still goes on.
+        /// Whether the problem is ongoing.
         pub open: bool,
     }
 }

@@ -5,8 +5,8 @@ use super::{TaskPart, TaskState};
 bodies! {
     /// Stream the results of many tasks, wherever they are: one JSON object per line.
     ///
-    /// The first line names the stream. Each task then gets the event `ended` or `refused`, and leaves the stream.
-    /// The stream stays open for further tasks. A client that goes away cancels nothing.
+    /// The first line names the stream. Each task then gets the event `ended` or `refused`, and is removed from the
+    /// stream. The stream stays open for more tasks. Disconnecting does not cancel any tasks.
     #[non_exhaustive]
     pub struct WatchResults {
         /// Ids of the first tasks.
@@ -21,7 +21,7 @@ bodies! {
     pub struct UpdateResults {
         /// The name from the stream's first line.
         pub stream: String,
-        /// Ids of further tasks. The parts of a task that is added again begin at offset 0.
+        /// Ids of tasks to add. The parts of a task that is added again start at offset 0.
         #[serde(default)]
         pub add: Vec<String>,
         /// Ids of tasks whose results are no longer awaited.
@@ -50,14 +50,14 @@ answers! {
     #[cfg_attr(feature = "routes", schemars(inline))]
     #[non_exhaustive]
     pub struct ResultStream {
-        /// Name of the stream. No other run of the agent uses it.
+        /// Name of the stream, which is unique across restarts of the agent.
         pub stream: String,
     }
 
     #[cfg_attr(feature = "routes", schemars(inline))]
     #[non_exhaustive]
     pub struct ResultPart {
-        /// Id of the task, as the client wrote it.
+        /// Id of the task, as specified by the client.
         pub task: String,
         pub part: TaskPart,
     }
@@ -65,7 +65,7 @@ answers! {
     #[cfg_attr(feature = "routes", schemars(inline))]
     #[non_exhaustive]
     pub struct ResultEnded {
-        /// Id of the task, as the client wrote it.
+        /// Id of the task, as specified by the client.
         pub task: String,
         pub state: TaskState,
         /// The worker, or the member that ended the task.
@@ -81,11 +81,11 @@ answers! {
     #[cfg_attr(feature = "routes", schemars(inline))]
     #[non_exhaustive]
     pub struct ResultRefused {
-        /// Id of the task, as the client wrote it.
+        /// Id of the task, as specified by the client.
         pub task: String,
         pub error: String,
         pub hint: Option<String>,
-        /// Exit code of a command.
+        /// The corresponding CLI exit code.
         pub exit: u8,
         /// `not_found`, or `busy` if the agent's clients await too many tasks.
         pub kind: String,

@@ -1,9 +1,9 @@
 //! Backups.
 
 plain! {
-    /// Save the shared keys, the agreed keys and the highest token. The answer is the content of a snapshot file.
+    /// Save the shared keys, the agreed keys and the highest fencing token. The response is a snapshot file.
     ///
-    /// Without a majority of the committee it has the header `gossip-unconfirmed`.
+    /// If no majority of the committee is available, the response has the header `gossip-unconfirmed`.
     pub struct SaveSnapshot;
 }
 
@@ -13,9 +13,10 @@ pub const UNCONFIRMED_HEADER: &str = "gossip-unconfirmed";
 pub const PARTIAL_HEADER: &str = "gossip-partial";
 
 parameters! {
-    /// Restore the snapshot file in the body. Its agreed keys begin a new committee, which replaces the present one.
+    /// Restore the snapshot file in the body. A new committee with its agreed keys replaces the current one.
     pub struct RestoreSnapshot {
-        /// Names or ids of the members of the new committee. Default: as the present one, or else as the saved one.
+        /// Names or ids of the members of the new committee. Defaults to the current committee or, if there is none,
+        /// the saved one.
         pub seat: Vec<String>,
     }
 }
@@ -25,12 +26,12 @@ answers! {
     pub struct SnapshotRestored {
         /// Number of shared keys that were written.
         pub shared_keys: u64,
-        /// Number of shared keys that were left out, because their time is over.
+        /// Number of shared keys that were skipped because they had expired.
         pub expired_keys: u64,
         pub agreed_keys: u64,
         /// The members that have a seat in the new committee. Empty if the snapshot has no committee.
         pub seats: Vec<String>,
-        /// The members that get a seat when they come.
+        /// Members that will get a seat when they join.
         pub missing_seats: Vec<String>,
     }
 }

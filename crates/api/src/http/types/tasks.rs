@@ -7,7 +7,7 @@ use crate::digits;
 use crate::http::codec::whole;
 
 parameters! {
-    /// List tasks: unfinished ones first, then the latest ends.
+    /// List tasks: unfinished ones first, then the most recently finished.
     pub struct ListTasks {
         /// Also list the copies that this agent keeps for other members.
         pub all: bool,
@@ -31,7 +31,7 @@ parameters! {
     pub struct ShowInput {
         /// Id of the task.
         pub task: String,
-        /// Send only the start of the input, of at most this many bytes.
+        /// Send only the beginning of the input, up to this many bytes.
         pub max_bytes: Option<u64>,
     }
 
@@ -51,7 +51,7 @@ bodies! {
         pub task: String,
     }
 
-    /// Submit a task again that was not done.
+    /// Resubmit a task that did not succeed.
     ///
     /// The new task belongs to this agent, and has a new id.
     pub struct RetryTask {
@@ -61,7 +61,7 @@ bodies! {
 }
 
 words! {
-    /// `lost`: its last worker disappeared with it; a late result still counts.
+    /// `lost` means that the task's last worker disappeared while running it. A late result is still accepted.
     pub enum TaskState {
         Waiting = "waiting",
         Running = "running",
@@ -104,14 +104,14 @@ answers! {
         pub data_hex: Option<String>,
     }
 
-    /// The tasks of one skill that this agent owns. Ended tasks count while it remembers them.
+    /// The tasks for one skill that this agent owns. Finished tasks are counted for as long as they are retained.
     #[non_exhaustive]
     pub struct SkillCounts {
-        /// The skill. `(other)` stands for all skills behind the first 128.
+        /// The skill. `(other)` groups all skills after the first 128.
         pub skill: String,
-        /// Tasks that wait, and may start now.
+        /// Waiting tasks that are ready to start.
         pub due: usize,
-        /// Tasks that wait for the end of their delay, or of the pause before a retry.
+        /// Tasks that are waiting for their delay or retry backoff to elapse.
         pub delayed: usize,
         pub running: usize,
         /// Tasks that have failed or expired, or were lost.
@@ -121,16 +121,17 @@ answers! {
         pub oldest_wait_ms: Option<u64>,
     }
 
-    /// Bytes of a result, while the task runs. The parts of a try have no gaps, but the last ones may be missing.
+    /// Part of a result, streamed while the task runs. The parts of an attempt are contiguous, but the last ones may be
+    /// missing.
     #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct TaskPart {
-        /// Place of the task in the request of a batch, from 0.
+        /// Zero-based index of the task in the batch request.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub index: Option<usize>,
-        /// Number of the start. The parts of a further one begin at offset 0 again.
+        /// The attempt number. The parts of each new attempt start again at offset 0.
         #[serde(rename = "try")]
         pub attempt: u32,
-        /// Place in the result, in bytes.
+        /// Offset in the result, in bytes.
         pub offset: usize,
         /// The bytes as text.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -143,14 +144,16 @@ answers! {
 
 grown! {
     bodies {
-        /// Submit a task, and answer once it is safe.
+        /// Submit a task, and respond once it is replicated.
         ///
-        /// A task is safe when this agent has it, and up to two other members that it can reach. Some worker with the skill
-        /// runs it at least once, and one result is kept. Status 503: too many tasks have not ended yet.
+        /// A task is replicated once it is stored on this agent and on up to two other reachable members. A worker with
+        /// the skill runs it at least once, and one result is kept. Status 503 means that there are too many unfinished
+        /// tasks.
         pub struct SubmitTask {
-            /// Skill that a worker needs.
+            /// Skill that the worker must have.
             pub can: String,
-            /// Further skills. One worker needs more than `share` percent of these and `can`, or all. The best match comes first.
+            /// Additional skills. A worker must have more than `share` percent of these and `can`, or all of them. The
+            /// best match is preferred.
             #[serde(default, skip_serializing_if = "Vec::is_empty")]
             #[cfg_attr(feature = "routes", schemars(length(max = 15)))]
             pub skills: Vec<String>,
@@ -158,14 +161,14 @@ grown! {
             #[serde(skip_serializing_if = "Option::is_none")]
             #[cfg_attr(feature = "routes", schemars(range(max = 100), extend("default" = 70)))]
             pub share: Option<u8>,
-            /// Tags that the worker's member needs.
+            /// Tags that the worker's member must have.
             #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
             pub tags: BTreeMap<String, String>,
-            /// Tasks with the same key go to the same worker while it lives.
+            /// Tasks with the same key go to the same worker for as long as it is alive.
             #[serde(skip_serializing_if = "Option::is_none")]
             #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 256)))]
             pub key: Option<String>,
-            /// The least trust of this agent in the worker. A worker of which nothing is known has 0.5.
+            /// Minimum trust score that this agent must have for the worker. An unknown worker has a score of 0.5.
             #[serde(skip_serializing_if = "Option::is_none")]
             #[cfg_attr(feature = "routes", schemars(range(min = 0, max = 1)))]
             pub min_trust: Option<f64>,
@@ -173,45 +176,47 @@ grown! {
             pub data: Option<String>,
             /// Input as pairs of hexadecimal digits, instead of `data`.
             pub data_hex: Option<String>,
-            /// Compare some free workers, and give the task to the best one. Otherwise the first one gets it.
+            /// Compare several free workers, and assign the task to the best one instead of the first.
             #[serde(default)]
             pub best: bool,
             /// Tasks of a higher priority start first.
             #[serde(default)]
             pub priority: u8,
-            /// How often the task may start again after a failure.
+            /// Maximum number of retries after a failure.
             #[cfg_attr(feature = "routes", schemars(extend("default" = 2)))]
             pub retries: Option<u8>,
-            /// The committee permits the start, so that the task starts once in all, even in a partition. `retries` is 0 then.
+            /// Have the committee authorise the start, so that the task starts at most once, even during a partition.
+            /// Implies that `retries` is 0.
             #[serde(default)]
             pub once: bool,
             /// The task ends as `expired` if it has to wait longer.
             #[serde(default, deserialize_with = "whole")]
             #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
             pub expires_ms: Option<u64>,
-            /// A run that takes longer has failed.
+            /// Time limit for each attempt. An attempt that exceeds it fails.
             #[serde(default, deserialize_with = "whole")]
             #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
             pub timeout_ms: Option<u64>,
-            /// While this agent remembers a task with the same key, the answer is that task, and no second one is made.
-            /// Status 409 with the kind `conflict`: that task has another skill.
+            /// If this agent still has a task with the same key, that task is returned and no new one is created. If
+            /// that task has a different skill, the status is 409 with the kind `conflict`.
             #[serde(skip_serializing_if = "Option::is_none")]
             #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 128)))]
             pub idempotency_key: Option<String>,
-            /// The answer to an earlier submission with this key was lost. An agent that has just started first waits for its
-            /// tasks to come back from other members, for 6 s at most.
+            /// Set this if the response to an earlier submission with this key was lost. An agent that has just started
+            /// then waits up to 6 s to recover its tasks from other members.
             #[serde(default, skip_serializing_if = "std::ops::Not::not")]
             pub repeated: bool,
         } adds {
-            /// The task starts no sooner than after this time, of a year at most. `expires_ms` counts from then on.
+            /// Minimum delay before the task starts, at most one year. `expires_ms` is measured from the end of the
+            /// delay.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub delay_ms: Option<u64>,
         }
 
         /// Submit many tasks, and stream their ids and results: one JSON object per line.
         ///
-        /// Each task gets the event `accepted` once it is safe, or `refused`. All tasks behind a refused one are refused, too.
-        /// The answer ends after the last event. A client that goes away cancels nothing.
+        /// Each task gets the event `accepted` once it is replicated, or `refused`. All tasks after a refused one are
+        /// also refused. The response ends after the last event. Disconnecting does not cancel any tasks.
         pub struct SubmitTasks {
             /// The tasks, as for POST /v1/tasks.
             #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 1024)))]
@@ -219,7 +224,7 @@ grown! {
             /// Also send the events `part` and `ended` for each task that was accepted.
             #[serde(default)]
             pub wait: bool,
-            /// Add all that is known of a task to its events.
+            /// Include all known details of a task in its events.
             #[serde(default)]
             pub details: bool,
         }
@@ -243,51 +248,52 @@ grown! {
     answers {
         #[cfg_attr(feature = "routes", schemars(inline))]
         pub struct TaskAccepted {
-            /// Place of the task in the request, from 0.
+            /// Zero-based index of the task in the request.
             pub index: usize,
             /// Id of the task.
             pub task: String,
             /// Set if the task has fewer copies than promised.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub warning: Option<String>,
-            /// Set if the task could not be made safe. It runs all the same.
+            /// Set if the task could not be replicated. It will still run.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub error: Option<String>,
             #[serde(skip_serializing_if = "Option::is_none")]
             pub details: Option<Box<Task>>,
         } adds {
-            /// The kind of `error`, as in other errors. Agents up to 0.1.2 send none.
+            /// The kind of `error`, as in other errors. Agents up to 0.1.2 omit it.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub kind: Option<String>,
-            /// Set if the idempotency key of a submission has returned this earlier task, and no new one was made.
+            /// Set if the idempotency key matched this earlier task, so no new task was created.
             #[serde(skip_serializing_if = "std::ops::Not::not")]
             pub duplicate: bool,
         }
 
         #[cfg_attr(feature = "routes", schemars(inline))]
         pub struct TaskRefused {
-            /// Place of the task in the request, from 0.
+            /// Zero-based index of the task in the request.
             pub index: usize,
             pub error: String,
             pub hint: Option<String>,
-            /// Exit code of a command. With 6 there is no room now, and the task may be submitted again later.
+            /// The corresponding CLI exit code. 6 means that the agent is at capacity, and the task can be resubmitted
+            /// later.
             pub exit: u8,
         } adds {
-            /// The kind of `error`, as in other errors. Agents up to 0.1.2 send none.
+            /// The kind of `error`, as in other errors. Agents up to 0.1.2 omit it.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub kind: Option<String>,
         }
 
         #[cfg_attr(feature = "routes", schemars(inline))]
         pub struct TaskEnded {
-            /// Place of the task in the request, from 0.
+            /// Zero-based index of the task in the request.
             pub index: usize,
             /// Id of the task.
             pub task: String,
             pub state: TaskState,
             /// The worker, or the member that ended the task.
             pub worker: String,
-            /// Number of starts.
+            /// Number of attempts.
             #[serde(rename = "try")]
             pub attempt: u32,
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -302,13 +308,13 @@ grown! {
 
         pub struct Tasks {
             pub tasks: Vec<Task>,
-            /// Number of further tasks.
+            /// Number of additional tasks that are not listed.
             pub more: usize,
         } adds {
-            /// Numbers of the selected tasks, before `limit`. Agents up to 0.1.2 send none.
+            /// Counts of the selected tasks, before `limit` is applied. Agents up to 0.1.2 omit it.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub counts: Option<StateCounts>,
-            /// The selected tasks by skill, before `limit` and without copies. Agents up to 0.1.3 send none.
+            /// The selected tasks by skill, before `limit` is applied and excluding copies. Agents up to 0.1.3 omit it.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub skills: Option<Vec<SkillCounts>>,
         }
@@ -318,15 +324,15 @@ grown! {
             /// Id of the task.
             pub task: String,
             pub state: TaskState,
-            /// Skill that a worker needs.
+            /// Skill that the worker must have.
             pub can: String,
-            /// Further skills that it needs.
+            /// Additional skills that the task requires.
             #[serde(skip_serializing_if = "Vec::is_empty")]
             pub skills: Vec<String>,
-            /// The verdict of this agent on the result.
+            /// This agent's rating of the result.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub verdict: Option<Rating>,
-            /// Member that decides about the task.
+            /// Member that schedules the task.
             pub owner: Option<String>,
             /// Members that keep copies.
             pub copies: Vec<String>,
@@ -339,18 +345,18 @@ grown! {
             pub warning: Option<String>,
             /// The worker, or the member that ended the task.
             pub worker: Option<String>,
-            /// Number of starts.
+            /// Number of attempts.
             #[serde(rename = "try")]
             pub attempt: u32,
             pub retries: u8,
             pub priority: u8,
             /// Time since it was submitted.
             pub age_ms: u64,
-            /// Time since it came into this state.
+            /// Time since it entered this state.
             pub state_ms: u64,
-            /// Last words of the worker about its progress.
+            /// The worker's latest progress report.
             pub progress: Option<String>,
-            /// The reason why the task waits, or was not done.
+            /// The reason why the task is waiting, or did not succeed.
             pub why: Option<String>,
             /// New bytes of the result. Only for /v1/tasks/watch with `parts`.
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -362,13 +368,13 @@ grown! {
             #[serde(skip_serializing_if = "Option::is_none")]
             pub result_hex: Option<String>,
         } adds {
-            /// Set if the idempotency key of a submission has returned this earlier task, and no new one was made.
+            /// Set if the idempotency key matched this earlier task, so no new task was created.
             #[serde(skip_serializing_if = "std::ops::Not::not")]
             pub duplicate: bool,
-            /// The task that POST /v1/tasks/retry has submitted in place of this one.
+            /// The task that POST /v1/tasks/retry submitted to replace this one.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub retried_as: Option<String>,
-            /// Set if the result and the input were dropped for lack of memory.
+            /// Set if the result and the input were evicted to free memory.
             #[serde(skip_serializing_if = "std::ops::Not::not")]
             pub result_gone: bool,
         }

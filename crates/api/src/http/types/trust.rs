@@ -1,15 +1,15 @@
 //! Trust scores of workers, and the assignment of routing keys to members.
 
 parameters! {
-    /// Show the trust of this agent in workers, from 0 to 1.
+    /// Show this agent's trust scores for workers, from 0 to 1.
     ///
-    /// The list has the live workers and the members of which something is known, the lowest score first.
+    /// The list contains the live workers and all members with trust data, lowest score first.
     pub struct GetTrust {
         /// Show only this member, with the opinions on it.
         pub member: Option<String>,
     }
 
-    /// Name the members that own a key, by rendezvous hashing.
+    /// List the members that own a key, using rendezvous hashing.
     pub struct GetOwners {
         /// The key.
         pub key: String,
@@ -27,19 +27,19 @@ parameters! {
 }
 
 bodies! {
-    /// Judge the result of a task that is done.
+    /// Rate the result of a completed task.
     ///
-    /// The verdict counts as the experience of this agent with the worker. The same verdict again changes nothing.
+    /// The rating counts towards this agent's experience with the worker. Repeating the same rating has no effect.
     pub struct RateTask {
         /// Id of the task.
         pub task: String,
-        /// Whether the result is right.
+        /// Whether the result is correct.
         pub verdict: Rating,
     }
 }
 
 words! {
-    /// The judgement of a result.
+    /// The rating of a result.
     pub enum Rating {
         Good = "good",
         Bad = "bad",
@@ -62,25 +62,25 @@ answers! {
     pub struct TrustScore {
         pub name: String,
         pub id: String,
-        /// From 0 to 1. A member of which nothing is known has 0.5.
+        /// From 0 to 1. An unknown member has a score of 0.5.
         pub score: f64,
-        /// Tasks go to other workers while there are any.
+        /// Whether tasks go to other workers whenever possible.
         pub avoided: bool,
-        /// The committee has proof that the member has lied.
+        /// Whether the committee has proof of Byzantine behaviour by the member.
         pub lied: bool,
-        /// The score by the experience of this agent alone.
+        /// The score based only on this agent's own experience.
         pub own: Option<f64>,
         pub experience: Experience,
         /// The trimmed median of the opinions of other members.
         pub others: Option<f64>,
-        /// The share of `others` in the score: at most 0.3.
+        /// The weight of `others` in the score, at most 0.3.
         pub others_weight: f64,
         pub opinions_count: usize,
         /// The opinions, lowest first. Empty unless `member` was given.
         pub opinions: Vec<Opinion>,
     }
 
-    /// Recent outcomes. They fade with time, and newer ones displace older ones.
+    /// Recent outcomes. They decay over time, and newer ones displace older ones.
     pub struct Experience {
         pub done: f64,
         /// Tasks that failed, or disappeared with the worker.
@@ -94,15 +94,15 @@ answers! {
         /// The member whose opinion it is.
         pub from: String,
         pub score: f64,
-        /// Up to 1. It is lower for a newcomer, and for little experience.
+        /// At most 1. It is lower for new members and for opinions based on few tasks.
         pub weight: f64,
-        /// Whether it rests on verdicts.
+        /// Whether it is based on ratings of results.
         pub rated: bool,
     }
 
     pub struct Owners {
         pub key: String,
-        /// The first one owns the key. Each other one does when those before it are gone.
+        /// The first member owns the key. Each of the others takes over when all members before it are gone.
         pub owners: Vec<Owner>,
     }
 

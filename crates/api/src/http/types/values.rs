@@ -34,7 +34,7 @@ pub struct Typed {
     /// Bytes of the value, if it is not UTF-8 text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_hex: Option<String>,
-    /// Values of other types, if members wrote different types at the same time.
+    /// Values of other types, if members wrote different types concurrently.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also: Vec<Typed>,
 }

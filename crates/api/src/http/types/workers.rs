@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 plain! {
-    /// List the live workers, and the experience of this agent with them.
+    /// List the live workers, and this agent's experience with them.
     pub struct ListWorkers;
 }
 
 bodies! {
     /// Run tasks: one JSON object per line, as long as the client reads.
     ///
-    /// The first line is the event `start`. End each task with /v1/tasks/end. The tasks of a client that goes away start
-    /// elsewhere.
+    /// The first line is the event `start`. Finish each task with /v1/tasks/end. If the client disconnects, its tasks
+    /// are restarted elsewhere.
     pub struct Work {
         /// Skills of this worker.
         #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 16)))]
@@ -19,7 +19,8 @@ bodies! {
         /// Number of tasks to run at a time.
         #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub slots: u16,
-        /// The worker takes no tasks above this processor load of the agent's machine, in percent, and begins again below 30.
+        /// The worker stops accepting tasks when the CPU load of the agent's machine exceeds this percentage, and
+        /// resumes below 30.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 100)))]
         pub max_load: Option<u8>,
@@ -27,8 +28,8 @@ bodies! {
 
     /// Reserve a single task: one JSON object per line, as long as the client reads.
     ///
-    /// The first line is the event `start`, and at most one `run` follows. If the client goes away before
-    /// /v1/tasks/accept, the task waits again and has not used up a try. End it with /v1/tasks/end.
+    /// The first line is the event `start`, and at most one `run` follows. If the client disconnects before
+    /// /v1/tasks/accept, the task is requeued without using an attempt. Finish the task with /v1/tasks/end.
     pub struct ReserveTask {
         /// Skills of this worker.
         #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 16)))]
@@ -37,32 +38,32 @@ bodies! {
 
     /// Advertise skills without taking a task, as long as the client reads.
     ///
-    /// The only line is the event `start`. A worker that uses /v1/tasks/reserve thus counts as busy between its tasks, and
-    /// not as gone.
+    /// The only line is the event `start`. This lets a worker that uses /v1/tasks/reserve count as busy, rather than
+    /// gone, between tasks.
     pub struct StandBy {
         /// Skills of this worker.
         pub can: Vec<String>,
     }
 
-    /// Begin a reserved task.
+    /// Start a reserved task.
     ///
-    /// From now on the try counts as lost if the client of /v1/tasks/reserve goes away.
+    /// From this point, the attempt counts as lost if the client of /v1/tasks/reserve disconnects.
     pub struct AcceptTask {
         /// Id of the task.
         pub task: String,
     }
 
-    /// Report the progress of a task that runs at this agent.
+    /// Report the progress of a task that is running on this agent.
     pub struct ReportProgress {
         /// Id of the task.
         pub task: String,
-        /// Text for people. 200 bytes are kept.
+        /// Human-readable text, truncated to 200 bytes.
         pub text: String,
     }
 }
 
 variants! {
-    /// One line for a program that runs tasks.
+    /// One line of the stream sent to a worker.
     #[serde(tag = "event", rename_all = "lowercase")]
     pub enum Order {
         Start {
@@ -73,7 +74,7 @@ variants! {
         },
         Run(Run),
         Stop {
-            /// A task whose result nobody needs any more.
+            /// A task whose result is no longer needed.
             task: String,
         },
         /// A line of a newer version.
@@ -86,14 +87,14 @@ variants! {
 answers! {
     #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct Run {
-        /// Id of the task, the same for each start.
+        /// Id of the task, which is the same for every attempt.
         pub task: String,
         /// The skill. For a task with several, those that this worker has, joined by commas.
         pub can: String,
-        /// Number of this start, from 1.
+        /// The attempt number, starting at 1.
         #[serde(rename = "try")]
         pub attempt: u32,
-        /// A run that takes longer has failed: end it.
+        /// Time limit for the run. The worker must stop a run that exceeds it, which counts as a failure.
         pub timeout_ms: Option<u64>,
         /// Input as text.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -126,7 +127,7 @@ answers! {
     pub struct Ended {
         pub task: String,
         pub done: bool,
-        /// The reason why the end does not count. Only /v1/tasks/ends sends it.
+        /// The reason why the result was rejected. Only sent by /v1/tasks/ends.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub error: Option<String>,
     }
@@ -141,26 +142,27 @@ grown! {
     bodies {
         /// Change the number of tasks that a worker runs at a time.
         ///
-        /// Without slots the worker finishes its tasks, and gets no more.
+        /// With zero slots, the worker finishes its tasks and receives no new ones.
         pub struct SetSlots {
             /// `seat` of the event `start`.
             pub seat: u64,
             /// The new number.
             pub slots: u16,
         } adds {
-            /// The worker is about to stop as planned. The runs that it has when it goes away use no try.
+            /// The worker is about to shut down gracefully. Runs that are in progress when it disconnects do not use an
+            /// attempt.
             #[serde(default, skip_serializing_if = "std::ops::Not::not")]
             pub stopping: bool,
         }
 
-        /// Stream a part of the result of a task that runs at this agent.
+        /// Stream part of the result of a task that is running on this agent.
         ///
         /// The result is all parts, followed by the output of /v1/tasks/end. Send one part at a time. Status 413: the result is
         /// too long, and the run has failed.
         pub struct AddPart {
             /// Id of the task.
             pub task: String,
-            /// `try` of the event `run`. The part is refused if the task has started here again since.
+            /// The `try` field of the `run` event. The part is rejected if the task has since restarted on this agent.
             #[serde(rename = "try")]
             pub attempt: Option<u32>,
             /// The part as text.
@@ -168,12 +170,12 @@ grown! {
             /// The part as pairs of hexadecimal digits, instead of `data`.
             pub data_hex: Option<String>,
         } adds {
-            /// The part is added only if the earlier ones have this length, so the request can be repeated.
+            /// The part is appended only if the earlier parts have this total length, so the request is safe to retry.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub offset: Option<usize>,
         }
 
-        /// End a task that runs at this agent.
+        /// Finish a task that is running on this agent.
         pub struct EndTask {
             /// Id of the task.
             pub task: String,
@@ -181,24 +183,25 @@ grown! {
             pub result: Option<String>,
             /// Output as pairs of hexadecimal digits, instead of `result`.
             pub result_hex: Option<String>,
-            /// The reason why the run has failed, instead of an output.
+            /// The reason why the run failed. Replaces the output.
             pub error: Option<String>,
         } adds {
-            /// With `error`: the next try starts no sooner than after this time, of a year at most.
+            /// With `error`: the minimum delay before the next attempt, at most one year.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub retry_after_ms: Option<u64>,
-            /// With `error`: the task fails, although it may have tries left.
+            /// With `error`: fail the task permanently, even if it has attempts left.
             #[serde(default, rename = "final", skip_serializing_if = "std::ops::Not::not")]
             pub is_final: bool,
         }
 
-        /// End many tasks that run at this agent.
+        /// Finish multiple tasks that are running on this agent.
         pub struct EndTasks {
-            /// The ends, as for /v1/tasks/end.
+            /// The outcomes, as for /v1/tasks/end.
             #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 1024)))]
             pub tasks: Vec<EndTask>,
         } adds {
-            /// The pool of these runs. Status 404 says that it has closed: bring the runs to a new one, and end them there.
+            /// The pool of these runs. Status 404 means that it has closed: move the runs to a new pool, and finish
+            /// them there.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub pool: Option<String>,
         }
@@ -214,7 +217,7 @@ grown! {
             pub id: String,
             pub can: Vec<String>,
             pub slots: u32,
-            /// Tasks of this agent that the worker did. Old ones count less: half after ten minutes.
+            /// This agent's tasks that the worker completed. The count decays with a half-life of ten minutes.
             #[cfg_attr(feature = "routes", schemars(range(min = 0)))]
             pub done: f64,
             #[cfg_attr(feature = "routes", schemars(range(min = 0)))]
@@ -224,20 +227,21 @@ grown! {
             pub lost: f64,
             /// Typical time from the start of a task to its result.
             pub typical_ms: Option<u64>,
-            /// Time for which the worker gets no tasks from this agent, because it failed too often.
+            /// Remaining backoff during which this agent sends the worker no tasks, because it failed too often.
             pub rests_ms: u64,
-            /// The trust of this agent in the worker, from 0 to 1.
+            /// This agent's trust score for the worker, from 0 to 1.
             pub trust: f64,
-            /// Tasks go to other workers while there are any, because its results were wrong.
+            /// Whether tasks go to other workers whenever possible, because this worker returned incorrect results.
             pub avoided: bool,
-            /// The worker takes no tasks, because its processor load is too high.
+            /// Whether the worker is declining tasks because its CPU load is too high.
             pub hot: bool,
-            /// Tasks of this agent that run there.
+            /// This agent's tasks that are running on the worker.
             pub running: usize,
         } adds {
-            /// Tasks of all members that run there; null if the worker has not answered, or has version 0.1.3 or earlier.
+            /// Tasks from all members that are running on the worker; null if it has not responded, or runs version
+            /// 0.1.3 or earlier.
             pub busy: Option<usize>,
-            /// Skills of which the worker takes no tasks after failures, each with the time that is left.
+            /// Skills for which the worker is backing off after failures, each with the remaining time.
             #[serde(skip_serializing_if = "BTreeMap::is_empty")]
             pub skill_rests_ms: BTreeMap<String, u64>,
         }

@@ -32,7 +32,7 @@ pub(crate) async fn get(state: &State, request: GetAgreed) -> Result<api::Agreed
 pub(crate) async fn set(state: &State, request: SetAgreed) -> Result<AgreedWrite, ApiError> {
     let SetAgreed { key, value, value_hex, if_version, timeout_ms } = request;
     if value.is_none() && value_hex.is_none() {
-        return Err(ApiError::input("a write needs `value` or `value_hex`"));
+        return Err(ApiError::input("a write requires `value` or `value_hex`"));
     }
     let value = Some(bytes("value", value, value_hex)?);
     write(state, key, value, if_version, timeout_ms).await
@@ -79,11 +79,11 @@ async fn write(
         Reply::Conflict(version) => Err(conflict(&key, version)),
         Reply::Unknown => Err(unknown(&key)),
         Reply::Full => Err(ApiError::failed("the agreed keys have reached their limit").hint(
-            "delete some of them; the limit is 4 MiB until all seats and their followers are known to be later than \
-             0.1.1, then 256 MiB or a million keys",
+            "delete some agreed keys; the limit is 4 MiB until all seats and their followers are known to run a \
+             version newer than 0.1.1, and then 256 MiB or a million keys",
         )),
-        _ => Err(ApiError::input("an agreed key has 1 to 256 bytes, and its value at most 8192")
-            .hint("store the rest elsewhere, and agree on its place")),
+        _ => Err(ApiError::input("an agreed key must be 1 to 256 bytes long, and its value at most 8192 bytes")
+            .hint("store large data elsewhere, and put its location in the agreed key")),
     }
 }
 
@@ -93,7 +93,7 @@ fn row(key: String, agreed: &Agreed, by: String) -> api::Agreed {
 }
 
 fn unknown(key: &str) -> ApiError {
-    ApiError::not_found(format!("no agreed key {key:?}")).hint("`gossip list --agreed` shows them")
+    ApiError::not_found(format!("no agreed key {key:?}")).hint("`gossip list --agreed` lists the agreed keys")
 }
 
 fn conflict(key: &str, version: u64) -> ApiError {

@@ -54,7 +54,7 @@ pub(crate) async fn set(state: &State, request: SetCommittee) -> Result<api::Com
     }
     let limit = size.map_or(MAX_SEATS, |size| usize::try_from(size).unwrap_or(usize::MAX));
     if !(1..=MAX_SEATS).contains(&limit) {
-        return Err(ApiError::input(format!("a committee has 1 to {MAX_SEATS} members")));
+        return Err(ApiError::input(format!("a committee must have 1 to {MAX_SEATS} members")));
     }
     let wish = Growth { size: limit, tags: parse_tags(&tags)? };
     let faults = if byzantine { Faults::Lies } else { Faults::Crashes };

@@ -42,7 +42,7 @@ pub(crate) async fn restore(
     let read = read.map_err(|_| ApiError::failed("the snapshot could not be read"))?;
     let snapshot = read.map_err(|error| ApiError::input(format!("nothing was restored: {error}")))?;
     if snapshot.committee.is_none() && !request.seat.is_empty() {
-        return Err(ApiError::input("nothing was restored: the snapshot has no committee that could have seats"));
+        return Err(ApiError::input("nothing was restored: seats were specified, but the snapshot has no committee"));
     }
     let seats =
         request.seat.iter().map(|name| Ok(member_named(state, name)?.1)).collect::<Result<Vec<_>, ApiError>>()?;
@@ -53,7 +53,7 @@ pub(crate) async fn restore(
         let _turn = turn;
         mesh.restore_snapshot(snapshot, Some(&seats[..]).filter(|seats| !seats.is_empty())).await
     });
-    let restored = restoring.await.map_err(|_| ApiError::failed("the restore has ended unexpectedly"))??;
+    let restored = restoring.await.map_err(|_| ApiError::failed("the restore ended unexpectedly"))??;
     tracing::warn!("restored a snapshot with {} shared and {} agreed keys", restored.shared_keys, restored.agreed_keys);
 
     let mut answer = SnapshotRestored::default();
@@ -68,7 +68,9 @@ pub(crate) async fn restore(
 }
 
 fn too_long(max: usize) -> ApiError {
-    ApiError::input(format!("nothing was restored: the snapshot has more than {max} bytes"))
+    ApiError::input(format!("nothing was restored: the snapshot is larger than {max} bytes"))
         .with_status(hyper::StatusCode::PAYLOAD_TOO_LARGE)
-        .hint("an HTTP port takes 1 MiB, and the agent's socket 2 GiB; `Mesh::restore_snapshot` has no limit")
+        .hint(
+            "the limit is 1 MiB on an HTTP port and 2 GiB on the agent's socket; `Mesh::restore_snapshot` has no limit",
+        )
 }

@@ -28,7 +28,7 @@ pub(crate) async fn propose(state: &State, request: Propose) -> Result<Proposed,
     let voters = state.committee.voters(&voters, &parse_tags(&tags)?)?;
     let percent = match (fraction, percent) {
         (Some(fraction), None) => percent_of(&fraction, voters.len().max(1))
-            .ok_or_else(|| ApiError::input(format!("{fraction:?} is no fraction from 0 to 1, such as 2/3")))?,
+            .ok_or_else(|| ApiError::input(format!("{fraction:?} is not a fraction from 0 to 1, such as 2/3")))?,
         (None, percent) => u8::try_from(percent.unwrap_or(PERCENT)).unwrap_or(u8::MAX),
         _ => return Err(ApiError::input("`fraction` cannot be used with `percent`")),
     };
@@ -38,7 +38,9 @@ pub(crate) async fn propose(state: &State, request: Propose) -> Result<Proposed,
     match state.committee.decide(&proposal, time(timeout_ms)).await? {
         Reply::Done(id) => Ok(Proposed { id, voters: names, needed }),
         Reply::Full => Err(ApiError::failed("too many proposals are open").hint("`gossip decisions` lists them")),
-        _ => Err(ApiError::input("a proposal has at most 8192 bytes, and a threshold from 1 to 100 percent")),
+        _ => Err(ApiError::input(
+            "a proposal must be at most 8192 bytes long, and its threshold must be from 1 to 100 percent",
+        )),
     }
 }
 
@@ -56,11 +58,9 @@ pub(crate) async fn vote(state: &State, request: Vote) -> Result<Voted, ApiError
     match state.committee.decide(&Command::Vote { id, yes, reason }, time(timeout_ms)).await? {
         Reply::Done(_) => Ok(Voted { id, vote: choice(yes) }),
         Reply::Unknown => Err(no_proposal(id)),
-        Reply::Closed => {
-            Err(ApiError::failed(format!("proposal {id} is decided, or this member may not vote about it"))
-                .hint("`gossip decisions` shows its outcome and its voters"))
-        }
-        _ => Err(ApiError::input("a reason has at most 512 bytes")),
+        Reply::Closed => Err(ApiError::failed(format!("proposal {id} is decided, or this member may not vote on it"))
+            .hint("`gossip decisions` shows its outcome and its voters")),
+        _ => Err(ApiError::input("the reason must be at most 512 bytes long")),
     }
 }
 
@@ -101,7 +101,7 @@ fn selected(registry: &Registry, id: Option<u64>) -> impl Iterator<Item = (u64, 
 }
 
 fn no_proposal(id: u64) -> ApiError {
-    ApiError::not_found(format!("there is no proposal {id}")).hint("`gossip decisions` lists the last ones")
+    ApiError::not_found(format!("there is no proposal {id}")).hint("`gossip decisions` lists recent proposals")
 }
 
 fn choice(yes: bool) -> Choice {

@@ -122,28 +122,29 @@ impl Refusal {
     fn message_and_hint(self) -> (&'static str, &'static str) {
         match self {
             Self::Origin => {
-                ("requests from web pages are refused", "this API is for programs, which send no header `Origin`")
+                ("requests from web pages are refused", "this API is not for browsers; do not send an `Origin` header")
             }
             Self::Host => (
-                "the header `Host` names another host",
-                "use the address or `localhost`; behind a proxy, use --http-read-only or --http-token-file",
+                "the `Host` header does not match this host",
+                "use the IP address or `localhost`; behind a proxy, use --http-read-only or --http-token-file",
             ),
             Self::Unmarked => (
-                "a write needs the header `Content-Type: application/json` or `X-Gossip-Request`",
-                "for example: curl -H 'X-Gossip-Request: 1'; the header shows that no web page sent the request",
+                "a write requires a `Content-Type: application/json` or `X-Gossip-Request` header",
+                "for example: curl -H 'X-Gossip-Request: 1'; the header protects against cross-site request forgery",
             ),
             Self::TooMany | Self::Overloaded => ("too many connections", "close some"),
             Self::Token => (
-                "the token is missing or wrong",
+                "the token is missing or incorrect",
                 "send `Authorization: Bearer TOKEN`; in a browser, enter the token as the password",
             ),
             Self::ReadOnly => (
-                "this port only serves probes, metrics, status, members, the page and the card",
-                "use the agent's socket, or the port of --http",
+                "this port only serves probes, metrics, status, members, the status page and the agent card",
+                "use the agent's socket or the --http port",
             ),
-            Self::Application => {
-                ("the socket for applications refuses this", "an operator can do that at the agent's own --socket")
-            }
+            Self::Application => (
+                "the socket for applications does not allow this request",
+                "an operator can do this through the agent's main socket (--socket)",
+            ),
         }
     }
 }
@@ -182,7 +183,7 @@ impl Guard {
             Err(refusal.error())
         })?;
         if !self.is_socket() && head.uri.path().starts_with(INVITE) {
-            let refused = ApiError::input("an invite has the cluster's key, so no HTTP port serves it");
+            let refused = ApiError::input("invites contain the cluster key, so they are not served on HTTP ports");
             return Err(refused.with_status(StatusCode::FORBIDDEN).hint("use the agent's socket"));
         }
         Ok(())
@@ -205,9 +206,9 @@ impl Guard {
             Self::Loopback | Self::Remote => "http_connections",
             Self::ReadOnly => "read_only_connections",
         };
-        Limit::new(name, "connections of clients", (0, self.max_waits()))
-            .with_effect("new waits are refused, and idle connections are closed")
-            .with_way_back("stop clients that watch or wait, or spread them over more agents")
+        Limit::new(name, "client connections", (0, self.max_waits()))
+            .with_effect("new blocking requests are rejected, and idle connections are closed")
+            .with_way_back("stop some watching or waiting clients, or spread them across more agents")
     }
 
     /// Maximum length of a body, in bytes. The socket takes the longest message, written as hexadecimal digits. A port

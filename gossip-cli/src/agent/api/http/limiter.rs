@@ -42,10 +42,10 @@ impl ConnectionLimiter {
     pub(crate) fn new(mesh: &Mesh) -> Self {
         let files = getrlimit(Resource::Nofile).current.and_then(|files| u32::try_from(files).ok());
         let admission = Admission::new(files.unwrap_or(u32::MAX) as usize);
-        let limit = Limit::new("client_files", "open files for connections of clients", (0, admission.max_waits()))
-            .with_effect("new waits are refused, and idle connections are closed")
+        let limit = Limit::new("client_files", "open files for client connections", (0, admission.max_waits()))
+            .with_effect("new blocking requests are rejected, and idle connections are closed")
             .with_way_back(
-                "raise the agent's limit of open files (`ulimit -n`, LimitNOFILE), or stop clients that wait",
+                "raise the agent's limit on open files (`ulimit -n`, LimitNOFILE), or stop some waiting clients",
             );
         let connections = Connections { admission, evictions: HashMap::new() };
         Self { connections: Mutex::new(connections), released: Notify::new(), gauge: mesh.add_limit(limit) }
@@ -124,9 +124,9 @@ impl Drop for Slot {
 
 pub(super) fn overloaded(shortage: Shortage) -> ApiError {
     let message = match shortage {
-        Shortage::Connections => "the agent is overloaded: its clients hold too many connections",
-        Shortage::Files => "the agent is overloaded: its clients hold too many connections for its limit of open files",
+        Shortage::Connections => "the agent is overloaded: too many client connections",
+        Shortage::Files => "the agent is overloaded: too many client connections for its limit on open files",
     };
-    let hint = "nothing was changed: try again later, or stop clients that wait; `gossip status` names the limit";
+    let hint = "nothing was changed: try again later, or stop some waiting clients; `gossip status` shows the limit";
     ApiError::from(Failure::busy(message).hint(hint)).with_status(StatusCode::SERVICE_UNAVAILABLE)
 }

@@ -59,8 +59,10 @@ fn check_length(path: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     let path = path.display();
-    Err(Failure::input(format!("the socket's path has {len} bytes, but the system allows {MAX_PATH}: {path}"))
-        .hint("choose a shorter path with --socket, such as one in /run or /tmp"))
+    Err(Failure::input(format!(
+        "the socket path is {len} bytes long, but the system allows at most {MAX_PATH}: {path}"
+    ))
+    .hint("choose a shorter path with --socket, such as one in /run or /tmp"))
 }
 
 /// Others could connect between the creation of a socket and the change of its mode. So it is created in a folder that
@@ -112,7 +114,7 @@ fn remove_stale(path: &Path) -> Result<(), Failure> {
             .hint("choose another path with --socket"));
     }
     match std::os::unix::net::UnixStream::connect(path) {
-        Ok(_) => Err(Failure::failed(format!("another agent listens at {}", path.display()))
+        Ok(_) => Err(Failure::failed(format!("another agent already listens at {}", path.display()))
             .hint("give each agent its own socket with --socket")),
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
             fs::remove_file(path).map_err(|error| cannot("remove the stale socket", path, &error))
@@ -123,7 +125,7 @@ fn remove_stale(path: &Path) -> Result<(), Failure> {
 
 fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {
     Failure::failed(format!("cannot {what} {}: {error}", path.display()))
-        .hint("choose a path with --socket, in a folder that the agent may write to")
+        .hint("use --socket to choose a path in a directory that the agent can write to")
 }
 
 /// Removes the socket's file when it is dropped, unless another one has taken its place.
@@ -196,7 +198,7 @@ mod tests {
             UnixStream::connect(&path).await.unwrap();
             assert_eq!(fs::read_dir(&deep).unwrap().count(), 1);
             let failure = bind(&deep.join("s".repeat(name + 1))).err().unwrap();
-            let limit = format!("{} bytes, but the system allows {MAX_PATH}", MAX_PATH + 1);
+            let limit = format!("{} bytes long, but the system allows at most {MAX_PATH}", MAX_PATH + 1);
             assert!(failure.message.contains(&limit), "{}", failure.message);
         }
     }

@@ -90,9 +90,9 @@ impl Body {
         let max = self.max;
         collected?.ok_or_else(|| {
             too_long(max).unwrap_or_else(|| {
-                ApiError::input(format!("the request is too long: its body may have at most {max} bytes"))
+                ApiError::input(format!("the request is too long: the body must be at most {max} bytes"))
                     .with_status(StatusCode::PAYLOAD_TOO_LARGE)
-                    .hint("send less at a time; the Unix socket accepts more than a TCP port")
+                    .hint("send smaller requests; the Unix socket has a higher limit than a TCP port")
             })
         })
     }
@@ -167,7 +167,8 @@ fn unreadable(error: impl std::fmt::Display) -> ApiError {
 }
 
 fn stall_error() -> ApiError {
-    let failure = Failure::busy(format!("the body stood still for {STALL_TIMEOUT:?}, and has lost its turn"));
+    let failure =
+        Failure::busy(format!("the request body stalled for {STALL_TIMEOUT:?}, so the request has lost its turn"));
     ApiError::from(failure.hint("nothing was changed: send the request again"))
         .with_status(StatusCode::SERVICE_UNAVAILABLE)
 }
@@ -177,7 +178,7 @@ pub(crate) fn check_values(json: &[u8], max: usize) -> Result<(), ApiError> {
     if json.len() <= max || count_values(json) <= max {
         return Ok(());
     }
-    Err(ApiError::input(format!("the request is too long: its JSON may have at most {max} values"))
+    Err(ApiError::input(format!("the request is too long: the JSON body must contain at most {max} values"))
         .with_status(StatusCode::PAYLOAD_TOO_LARGE)
         .hint("send fewer items at a time"))
 }

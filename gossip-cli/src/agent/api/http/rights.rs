@@ -31,6 +31,6 @@ impl Guard {
             return Ok(());
         }
         state.http.add(Refusal::Application);
-        Err(Refusal::Application.error_with(format!("the socket for applications refuses {}", what())))
+        Err(Refusal::Application.error_with(format!("the socket for applications does not allow changing {}", what())))
     }
 }

@@ -117,7 +117,7 @@ fn route(method: &Method, path: &str) -> Result<&'static Route, ApiError> {
     Err(if methods.is_empty() {
         unknown
             .with_status(StatusCode::NOT_FOUND)
-            .hint("/openapi.json lists all requests; the agent and the command may have different versions")
+            .hint("/openapi.json lists all routes; the agent and the client may be running different versions")
     } else {
         unknown.with_status(StatusCode::METHOD_NOT_ALLOWED).hint(format!("{path} accepts {}", methods.join(", ")))
     })

@@ -62,7 +62,7 @@ impl Server {
     pub(in crate::agent) async fn stop(self) {
         self.stop.send_replace(true);
         if let Err(error) = self.task.await {
-            tracing::error!("the task that serves a listener failed: {error}");
+            tracing::error!("a listener task failed: {error}");
         }
     }
 }

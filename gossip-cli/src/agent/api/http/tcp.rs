@@ -33,8 +33,9 @@ impl Port {
         let addr = crate::agent::address::resolve(text, flag, if self == Self::Full { 7980 } else { 7981 })?;
         if !addr.ip().is_loopback() && !allow_remote {
             return Err(Failure::input(format!("{flag} {text}: not a loopback address")).hint(
-                "clients of this port can read and write everything, run tasks and stop the agent. For metrics, the \
-                 page and the card, use --http-read-only. Otherwise add --http-allow-remote, and --http-token-file",
+                "clients of this port can read and write everything, run tasks and stop the agent. To expose only \
+                 metrics, the status page and the agent card, use --http-read-only. Otherwise, add \
+                 --http-allow-remote and --http-token-file",
             ));
         }
         Ok(Some(addr))
@@ -80,7 +81,7 @@ impl HttpSettings {
 fn bind(addr: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
     let cannot = |error: io::Error| {
         Failure::failed(format!("cannot listen at {addr} for HTTP: {error}"))
-            .hint("another agent may use this port; port 0 picks a free one")
+            .hint("another agent may be using this port; use port 0 to pick a free one")
     };
     let listener = listen(addr).map_err(cannot)?;
     let addr = listener.local_addr().map_err(cannot)?;
@@ -126,12 +127,12 @@ impl HttpServers {
         match state.http_addr(Port::Full).filter(|addr| !addr.ip().is_loopback()) {
             Some(addr) if has_token => {
                 tracing::warn!(
-                    "HTTP at {addr} is not encrypted: everybody who can read the network can read the token"
+                    "HTTP at {addr} is not encrypted: anyone who can observe network traffic can read the token"
                 );
             }
             Some(addr) => tracing::warn!(
-                "HTTP at {addr} without a password: everybody who can reach this port can read and write everything, \
-                 run tasks and stop the agent; set --http-token-file, or use --http-read-only"
+                "serving HTTP at {addr} without a password: anyone who can reach this port can read and write \
+                 everything, run tasks and stop the agent; set --http-token-file, or use --http-read-only"
             ),
             None => {}
         }

@@ -28,9 +28,9 @@ impl Token {
         if !path.exists() {
             // The name may be the token itself, so it is not shown.
             return Err(Failure::input(
-                "--http-token-file or agent.http_token_file names no file that the agent can see",
+                "the file specified by --http-token-file or agent.http_token_file does not exist or is not accessible",
             )
-            .hint(format!("give the name of a file, not the token; {CREATE}")));
+            .hint(format!("specify the name of a file, not the token; {CREATE}")));
         }
         let text = gossip_mesh::secrets::read_secret(path, "token", CREATE).map_err(failure)?;
         let token = text.trim();

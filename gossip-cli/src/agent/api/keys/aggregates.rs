@@ -124,7 +124,7 @@ fn refused(name: &str, error: AggregateError) -> ApiError {
             .hint("`gossip aggregate` lists all names; `gossip contribute NAME VALUE` adds this agent's value"),
         AggregateError::OtherType => ApiError::failed(format!("the aggregate {name:?}: {error}"))
             .with_status(StatusCode::CONFLICT)
-            .hint("choose another name, or use `gossip contribute --text` for a text that looks like a number"),
+            .hint("choose another name, or use `gossip contribute --text` for a string that looks like a number"),
         _ => ApiError::input(format!("the aggregate {name:?}: {error}")),
     }
 }

@@ -29,13 +29,13 @@ pub(crate) async fn compare(
     let timeout = timeout_ms.unwrap_or(TIMEOUT_MS);
     if !(MIN_TIMEOUT_MS..=MAX_TIMEOUT_MS).contains(&timeout) {
         return Err(ApiError::input(format!(
-            "`timeout_ms` must be {MIN_TIMEOUT_MS} to {MAX_TIMEOUT_MS}, not {timeout}"
+            "`timeout_ms` must be between {MIN_TIMEOUT_MS} and {MAX_TIMEOUT_MS}, not {timeout}"
         ))
-        .hint("--timeout must be 100ms to 60s"));
+        .hint("--timeout must be between 100ms and 60s"));
     }
     let (name, id) = member_named(state, member)?;
     if id == state.me {
-        return Err(ApiError::input(format!("{name:?} is this agent itself")).hint("name another member"));
+        return Err(ApiError::input(format!("{name:?} is this agent itself")).hint("specify another member"));
     }
     let compared = state.handle.diff(id, Duration::from_millis(timeout)).await;
     let diff = compared.map_err(|error| refused(&name, error))?;
@@ -43,7 +43,8 @@ pub(crate) async fn compare(
         return Err(ApiError::failed(format!("{name:?} did not answer within {timeout} ms"))
             .with_status(StatusCode::GATEWAY_TIMEOUT)
             .hint(
-                "`gossip members` shows whether it is alive; many differences over a slow link need a longer --timeout",
+                "`gossip members` shows whether it is alive; use a longer --timeout if there are many differences and \
+                 the link is slow",
             ));
     }
     let limit = limit.map_or(LIMIT, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
@@ -55,8 +56,8 @@ fn refused(name: &str, error: KvError) -> ApiError {
     match error {
         KvError::Comparing => ApiError::from(Failure::busy(message))
             .with_status(StatusCode::SERVICE_UNAVAILABLE)
-            .hint("try again when the other comparison has ended"),
-        KvError::NoSuchMember => ApiError::failed(message).hint("`gossip members` shows who is alive"),
+            .hint("try again when the current comparison has finished"),
+        KvError::NoSuchMember => ApiError::failed(message).hint("`gossip members` shows which members are alive"),
         KvError::Disabled => ApiError::failed(message).hint("set kv.enabled in the agent's configuration"),
         _ => ApiError::failed(message),
     }

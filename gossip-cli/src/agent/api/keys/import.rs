@@ -74,7 +74,7 @@ fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sort
         let (key, len, values) = (key.to_string(), value.len(), value.into_changes());
         let why = match scope {
             _ if is_hidden(scope, key.as_bytes()) => {
-                Some(format!("{shown:?} is an internal key, which members write themselves"))
+                Some(format!("{shown:?} is an internal key, which is managed automatically"))
             }
             Scope::Own(owner) if owner != state.me && state.handle.inspect(|node, _| knows(node, scope)) => {
                 Some(format!("{shown:?} is another member's own key, which only that member can import"))
@@ -84,7 +84,7 @@ fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sort
                     .hint("@NAME/KEY is an own key of member NAME, and only that member can import it"));
             }
             _ if gossip_member::is_overwritten_key(scope, key.as_bytes()) => {
-                Some(format!("{shown:?} lists the skills of this member's workers, which it writes itself"))
+                Some(format!("{shown:?} lists the skills of this member's workers and is managed automatically"))
             }
             _ => values.iter().find_map(|value| value.check().err()).map(|why| format!("{shown:?}: {why}")),
         };
@@ -99,7 +99,7 @@ fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sort
         let mut keys = BTreeSet::new();
         if let Some(twice) = sorted.entries.iter().find(|entry| !keys.insert(&entry.key)) {
             return Err(ApiError::input(format!(
-                "the own key {:?} is there twice, with and without its owner",
+                "the own key {:?} appears twice, with and without its owner's name",
                 twice.key
             )));
         }
@@ -152,7 +152,7 @@ fn write_all(state: &State, entries: &[Entry], options: &WriteOptions) -> Result
             return error.prefixed("nothing was imported: ");
         }
         let so_far = format!("imported {done} of {} entries, then: ", entries.len());
-        error.prefixed(&so_far).hint("you can repeat the same import")
+        error.prefixed(&so_far).hint("it is safe to retry the same import")
     })
 }
 

@@ -22,8 +22,8 @@ pub(crate) fn get(state: &State, GetKey { key: text, own }: &GetKey) -> Result<E
         check_owner(state, text)?;
     }
     if found.is_none() && lifecycle::lacks_keys(state) {
-        let error = ApiError::not_found(format!("no key {text:?} here, but the cluster may have it"));
-        return Err(error.hint("this agent has not joined yet; `gossip status --ready` waits for that"));
+        let error = ApiError::not_found(format!("no key {text:?} on this agent, but the cluster may have it"));
+        return Err(error.hint("this agent has not joined yet; `gossip status --ready` waits until it has"));
     }
     found.ok_or_else(|| of_key(text, KvError::NotFound))
 }
@@ -44,7 +44,7 @@ pub(crate) async fn set(state: &State, request: SetKey) -> Result<Written, ApiEr
             let value = found.and_then(|found| picked(found, &version)).ok_or_else(|| no_sibling(&text, &version))?;
             node.kv_mut(now).set_with(scope, key.as_bytes(), &value, &options).map_err(|error| of_key(&text, error))
         })?,
-        _ => return Err(ApiError::input("a write needs either `value` or `pick`, the version of a current value")),
+        _ => return Err(ApiError::input("a write requires either `value` or `pick` (the version of a current value)")),
     };
     wait.answer(state, text, written).await
 }

@@ -95,7 +95,7 @@ pub(super) fn check_owner(state: &State, text: &str) -> Result<(), ApiError> {
     if forms.is_empty() {
         return Ok(());
     }
-    Err(ApiError::not_found(format!("no key {text:?}: the keys of a member with a key pair are named by its id"))
+    Err(ApiError::not_found(format!("no key {text:?}: if a member has a key pair, its keys are addressed by its id"))
         .hint(format!("write {}", forms.join(" or "))))
 }
 

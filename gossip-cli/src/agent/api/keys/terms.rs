@@ -92,7 +92,7 @@ fn changed(shown: &str, expected: &Expected, versions: &[Version]) -> ApiError {
         (Expected::Absent, _) => "`gossip get` shows its value; delete it first, or write without --if-absent",
         (_, []) => "it was deleted or has expired, or this agent has not received it yet",
         (_, [_]) => "read the key again, and use its current version",
-        _ => "`gossip siblings` shows the values, and `gossip resolve` replaces them by one",
+        _ => "`gossip siblings` shows the values, and `gossip resolve` replaces them with a single value",
     };
     let failure = Failure::changed(format!("nothing was written: {shown:?}: {found}")).hint(hint);
     ApiError::from(failure).with_status(StatusCode::PRECONDITION_FAILED)

@@ -33,8 +33,8 @@ impl Wait {
         }
         let timeout = timeout_ms.unwrap_or(TIMEOUT_MS);
         if !(1..=MAX_TIMEOUT_MS).contains(&timeout) {
-            return Err(ApiError::input(format!("`timeout_ms` must be 1 to {MAX_TIMEOUT_MS}, not {timeout}"))
-                .hint("--timeout must be 1ms to 60s"));
+            return Err(ApiError::input(format!("`timeout_ms` must be between 1 and {MAX_TIMEOUT_MS}, not {timeout}"))
+                .hint("--timeout must be between 1ms and 60s"));
         }
         Ok(Self { quorum, until: Instant::now() + Duration::from_millis(timeout) })
     }

@@ -52,18 +52,18 @@ fn number_of(run: &str, text: &str) -> Result<u64, ApiError> {
     let (of, number) = text.rsplit_once('-').unwrap_or(("", text));
     match number.parse() {
         Ok(number) if of == run => Ok(number),
-        Ok(_) if of.contains('-') => {
-            Err(ApiError::failed(format!("the revision {text} is from another agent or another run"))
-                .hint(format!("revisions of this run begin with {run}-; start again with `gossip list --watch`")))
-        }
+        Ok(_) if of.contains('-') => Err(ApiError::failed(format!(
+            "the revision {text} is from another agent or another run"
+        ))
+        .hint(format!("revisions of the current run begin with {run}-; start again with `gossip list --watch`"))),
         _ => Err(ApiError::input(format!("there is no revision `{text}`"))
-            .hint("write what `gossip watch` prints before each change, not the version of a write")),
+            .hint("use the revision that `gossip watch` prints before each change, not the version of a write")),
     }
 }
 
 fn check_kept(after: u64, now: u64, changes: &ChangeLog<SocketAddr>) -> Result<(), ApiError> {
     if after > now {
-        return Err(ApiError::input(format!("the revision {after} is still to come: the last one is {now}")));
+        return Err(ApiError::input(format!("the revision {after} is still to come: the latest revision is {now}")));
     }
     let floor = changes.floor();
     if after < floor {

@@ -45,7 +45,9 @@ impl State {
 
     pub(crate) fn delete(&self, shown: &str, scope: Scope, key: &[u8], terms: &Terms) -> Result<Written, ApiError> {
         if terms.quorum.is_some() && matches!(scope, Scope::Own(owner) if owner != self.me) {
-            return Err(of_key(shown, KvError::NotOwner).hint("delete the key of a member that is gone without --wait"));
+            return Err(
+                of_key(shown, KvError::NotOwner).hint("omit --wait when deleting the key of a member that is gone")
+            );
         }
         self.write(shown, terms, |node, now| {
             let options = terms.check(shown, node.kv().key(scope, key))?;

@@ -20,7 +20,7 @@ type Outcome = Result<(SocketAddr, usize), Failure>;
 /// Joins through all contacts at once. One that answers is enough.
 pub(crate) async fn join(state: &State, Join { contacts }: Join) -> Result<Joined, ApiError> {
     if contacts.is_empty() {
-        return Err(ApiError::input("`contacts` is empty: name a member to join through"));
+        return Err(ApiError::input("`contacts` is empty: specify at least one member to join through"));
     }
     let mut joins = JoinSet::new();
     for (index, text) in contacts.iter().cloned().enumerate() {

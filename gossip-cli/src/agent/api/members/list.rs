@@ -102,10 +102,10 @@ pub(crate) fn force_leave(state: &State, member: &str) -> Result<MarkedLeft, Api
         let refusal = ApiError::failed(format!("{name}: {error}"));
         match error {
             CommandError::NotDown if id == state.me => {
-                refusal.hint("it is this agent: to make it leave, use `gossip leave`")
+                refusal.hint("that member is this agent: use `gossip leave` to make it leave")
             }
             CommandError::NotDown => refusal.hint(
-                "it would come back at once: run `gossip leave` on that member; if it has failed, try again once it \
+                "it would rejoin immediately: run `gossip leave` on that member; if it has failed, try again once it \
                  is shown as down",
             ),
             _ => refusal,

@@ -40,7 +40,7 @@ fn options(class: api::Class, expires_ms: Option<u64>, ordered: bool) -> Result<
 fn topic(name: &str) -> Result<Bytes, ApiError> {
     if name.as_bytes().starts_with(reserved::topic::PREFIX) {
         return Err(ApiError::input(format!("the topic {name:?} is reserved for agents"))
-            .hint("choose a topic that does not begin with @gossip/; to ask members, use `gossip query`"));
+            .hint("choose a topic that does not begin with @gossip/; to query members, use `gossip query`"));
     }
     Ok(Bytes::copy_from_slice(name.as_bytes()))
 }
@@ -58,8 +58,8 @@ fn wait(publish: &Publish) -> Result<Option<(f64, Duration)>, ApiError> {
     }
     let timeout = publish.timeout_ms.unwrap_or(TIMEOUT_MS);
     if !(1..=MAX_TIMEOUT_MS).contains(&timeout) {
-        return Err(ApiError::input(format!("`timeout_ms` must be 1 to {MAX_TIMEOUT_MS}, not {timeout}"))
-            .hint("--timeout must be 1ms to 60s"));
+        return Err(ApiError::input(format!("`timeout_ms` must be between 1 and {MAX_TIMEOUT_MS}, not {timeout}"))
+            .hint("--timeout must be between 1ms and 60s"));
     }
     Ok(Some((share, Duration::from_millis(timeout))))
 }
@@ -78,7 +78,8 @@ fn refusal(state: &State, error: BroadcastError) -> ApiError {
         state.config().number("broadcast", "bulk_bytes").is_some_and(|configured| in_effect < configured)
     };
     if matches!(error, BroadcastError::TooLarge { .. }) && is_lowered() {
-        return of_message(error).hint("an ordered message must fit one datagram; for others, raise extra.memory");
+        return of_message(error)
+            .hint("an ordered message must fit in one datagram; for other messages, raise extra.memory");
     }
     of_message(error)
 }
@@ -153,7 +154,7 @@ pub(crate) async fn publish_many(state: &State, request: PublishMany) -> Result<
     let options = options(request.class, request.expires_ms, request.ordered)?;
     let timeout = request.timeout_ms.unwrap_or(TIMEOUT_MS);
     if timeout > MAX_TIMEOUT_MS {
-        return Err(ApiError::input(format!("`timeout_ms` must be 0 to {MAX_TIMEOUT_MS}, not {timeout}")));
+        return Err(ApiError::input(format!("`timeout_ms` must be between 0 and {MAX_TIMEOUT_MS}, not {timeout}")));
     }
     let end = Instant::now() + Duration::from_millis(timeout);
     let mut answer = PublishedMany { topic: request.topic, ..PublishedMany::default() };
@@ -190,7 +191,7 @@ fn own_message(state: &State, version: &str) -> Result<MessageId, ApiError> {
     let (origin, generation, sequence) = (next(), next().parse(), next().parse());
     let (Ok(generation), Ok(sequence)) = (generation, sequence) else {
         return Err(ApiError::input(format!("there is no message {version:?}"))
-            .hint("write the version that `gossip publish` printed, such as 6e87284d.1763700000000.5"));
+            .hint("use the version that `gossip publish` printed, such as 6e87284d.1763700000000.5"));
     };
     if origin != &me.id.to_string()[..8] {
         return Err(of_cancel(version, BroadcastError::NotOwn));

@@ -60,7 +60,7 @@ pub(crate) fn query(state: &State, request: Query) -> Result<Stream<QueryLine>, 
 pub(crate) fn too_long_query(state: &State) -> ApiError {
     let max = state.handle.inspect(|node, _| gossip_member::query::max_question(node));
     ApiError::input(format!("cannot send the query: {}", gossip_core::broadcast::BroadcastError::TooLarge { max }))
-        .hint("the name, tags and data of a query must fit one datagram")
+        .hint("the name, tags and data of a query must fit in one datagram")
 }
 
 async fn forward_replies(mut asked: Replies, handle: Handle<SocketAddr>, to: Sender<QueryLine>) {
@@ -97,24 +97,30 @@ fn replied(from: String, reply: Reply) -> QueryLine {
 fn undelivered(name: &str, failure: SendFailure) -> ApiError {
     let message = format!("not delivered to {name}: {failure}");
     match failure {
-        SendFailure::Command(CommandError::TooLarge { .. }) => ApiError::input(message)
-            .with_status(StatusCode::PAYLOAD_TOO_LARGE)
-            .hint("a message must fit one datagram, or one frame if both members have a stream lane: split it, or store the data elsewhere and send its location; direct.max_payload and extra.memory can lower the limit"),
+        SendFailure::Command(CommandError::TooLarge { .. }) => {
+            ApiError::input(message).with_status(StatusCode::PAYLOAD_TOO_LARGE).hint(
+                "a message must fit in one datagram, or in one frame if both members have a stream lane: split it, or \
+                 store the data elsewhere and send its location; direct.max_payload and extra.memory can lower the \
+                 limit",
+            )
+        }
         SendFailure::Command(CommandError::Disabled) => {
             ApiError::failed(message).hint("set direct.enabled in the agent's configuration")
         }
-        SendFailure::Command(CommandError::TooManyPending { .. }) => {
-            ApiError::failed(message).hint("wait until some are delivered, or raise direct.max_pending")
-        }
-        SendFailure::Undelivered(Undelivered::InboxFull) => {
-            ApiError::failed(message).hint("read it with `gossip inbox` on that member; `gossip status` there shows whether its disk is full")
-        }
-        SendFailure::Undelivered(Undelivered::NotSaved) => {
-            ApiError::failed(message).hint("it may still be read there, but a crash loses it; `gossip status` there shows the state of the disk")
-        }
-        SendFailure::Undelivered(_) | SendFailure::Missed => {
-            ApiError::failed(message).hint("it may have arrived anyway: perhaps only the acknowledgement was lost, or later than `direct.timeout`")
-        }
+        SendFailure::Command(CommandError::TooManyPending { .. }) => ApiError::failed(message)
+            .hint("wait until some pending messages have been delivered, or raise direct.max_pending"),
+        SendFailure::Undelivered(Undelivered::InboxFull) => ApiError::failed(message).hint(
+            "run `gossip inbox` on that member to empty its inbox; `gossip status` on that member shows whether its \
+             disk is full",
+        ),
+        SendFailure::Undelivered(Undelivered::NotSaved) => ApiError::failed(message).hint(
+            "the recipient may still read the message, but a crash would lose it; `gossip status` on that member \
+             shows the state of its disk",
+        ),
+        SendFailure::Undelivered(_) | SendFailure::Missed => ApiError::failed(message).hint(
+            "the message may have arrived anyway: the acknowledgement may have been lost, or delayed beyond \
+             `direct.timeout`",
+        ),
         _ => ApiError::failed(message),
     }
 }

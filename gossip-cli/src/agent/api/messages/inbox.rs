@@ -29,7 +29,7 @@ pub(crate) async fn take(state: &State, request: ReadInbox) -> Result<Stream<Rec
 pub(crate) async fn reserve(state: &State, request: ReserveMessages) -> Result<Stream<Received>, ApiError> {
     let count = request.count.unwrap_or(MAX_RESERVED);
     if !(1..=MAX_RESERVED).contains(&count) {
-        return Err(ApiError::input(format!("`count` must be 1 to {MAX_RESERVED}, not {count}")));
+        return Err(ApiError::input(format!("`count` must be between 1 and {MAX_RESERVED}, not {count}")));
     }
     stream(state, count, Some(state.run())).await
 }
@@ -47,7 +47,9 @@ pub(crate) fn acknowledge(state: &State, receipt: &str) -> Result<Removed, ApiEr
 /// they stay in the inbox. Otherwise a message is removed when the queue to the reader has room for it.
 async fn stream(state: &State, count: u64, run: Option<String>) -> Result<Stream<Received>, ApiError> {
     let Ok(turn) = tokio::time::timeout(HANDOVER, Arc::clone(&state.inbox_reader).lock_owned()).await else {
-        return Err(ApiError::failed("somebody reads the inbox already").hint("the inbox has one reader at a time"));
+        return Err(
+            ApiError::failed("somebody reads the inbox already").hint("the inbox supports only one reader at a time")
+        );
     };
     let handle = state.handle.clone();
     let inbox = state.inbox.clone();

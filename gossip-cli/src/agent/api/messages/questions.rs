@@ -20,8 +20,8 @@ pub(crate) fn serve(state: &State, ServeQuery { name }: ServeQuery) -> Result<St
         // Two programs must not both find the name free.
         let _turn = questions.lock();
         if mesh.is_serving(&name) {
-            return Err(ApiError::failed(format!("the query {name:?} has a handler at this agent"))
-                .hint("stop the program that answers it, or choose another name"));
+            return Err(ApiError::failed(format!("the query {name:?} has a handler on this agent already"))
+                .hint("stop the existing handler, or choose another name"));
         }
         mesh.serve(&name, move |request| pass_on(ask.clone(), request))?;
     }
@@ -47,7 +47,7 @@ pub(crate) fn serve(state: &State, ServeQuery { name }: ServeQuery) -> Result<St
 }
 
 async fn pass_on(ask: mpsc::Sender<(Request, Reply)>, request: Request) -> Result<Vec<u8>, BoxError> {
-    const GONE: &str = "the program that answers has gone away";
+    const GONE: &str = "the query handler disconnected";
     let (reply, answer) = oneshot::channel();
     ask.send((request, reply)).await.map_err(|_| GONE)?;
     drop(ask);
@@ -62,6 +62,6 @@ pub(crate) fn answer(state: &State, request: AnswerQuestion) -> Result<Answered,
     if reply.is_some_and(|(_, reply)| reply.send(error.map_or(Ok(data), Err)).is_ok()) {
         return Ok(Answered { question });
     }
-    Err(ApiError::not_found(format!("nobody waits for an answer to question {question}"))
-        .hint("it has an answer already, or its time is over"))
+    Err(ApiError::not_found(format!("query {question} is not waiting for an answer"))
+        .hint("it has already been answered, or has timed out"))
 }

@@ -20,9 +20,8 @@ pub(crate) fn show(state: &State) -> Result<Value, ApiError> {
     let text =
         state.handle.inspect(|node, _| node.kv().get(Scope::Own(state.me), KEY).map(|entry| entry.value.to_vec()));
     let text =
-        text.ok_or_else(|| ApiError::not_found("this agent has no card").hint("`gossip card set FILE` gives it one"))?;
-    serde_json::from_slice(&text)
-        .map_err(|error| ApiError::failed(format!("the card of this agent is not JSON: {error}")))
+        text.ok_or_else(|| ApiError::not_found("this agent has no card").hint("set one with `gossip card set FILE`"))?;
+    serde_json::from_slice(&text).map_err(|error| ApiError::failed(format!("this agent's card is not JSON: {error}")))
 }
 
 /// Lets clients keep the card for a minute, and confirms the card that a client names in `If-None-Match`.

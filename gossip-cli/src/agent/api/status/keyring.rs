@@ -34,8 +34,8 @@ pub(crate) fn show(state: &State) -> Result<Keyring, ApiError> {
             return next_step(&lines, &absent_names(&members));
         }
         format!(
-            "these members last used a key that this keyring lacks: {}; if they stay alive, another member may still \
-             accept that key: run `gossip keyring` at each",
+            "these members last used a key that is not in this keyring: {}; if they stay alive, another member may \
+             still accept that key: run `gossip keyring` on each member",
             names_of(&members, &outdated).join(", ")
         )
     });
@@ -64,20 +64,20 @@ fn next_step(lines: &[Line], absent: &[String]) -> String {
     let Some((top, lower)) = lines.split_first() else { return String::new() };
     let behind: Vec<&str> = lower.iter().flat_map(|line| &line.members).map(String::as_str).collect();
     let step = match (top.key.as_str(), lower) {
-        ("unsealed", []) => "put a key above the line `unsealed` in the keyring of every member".into(),
-        (key, []) => format!("nothing to do: all packets are sealed by the key {key}"),
+        ("unsealed", []) => "add a key above the line `unsealed` in the keyring of every member".into(),
+        (key, []) => format!("nothing to do: all packets are sealed with the key {key}"),
         (key, _) if behind.is_empty() => {
             format!("all live members use `{key}`: remove the lines below it from the keyring of every member")
         }
         (key, _) => format!(
-            "leave out the members that you remove, and put `{key}` first in the keyring of {}",
+            "except on members that you are removing, put `{key}` first in the keyring of {}",
             behind.join(", ")
         ),
     };
     if absent.is_empty() || lower.is_empty() {
         return step;
     }
-    format!("{step}; those that are down or have left need `{}` before they return: {}", top.key, absent.join(", "))
+    format!("{step}; members that are down or have left need `{}` before they return: {}", top.key, absent.join(", "))
 }
 
 #[cfg(test)]
@@ -93,7 +93,7 @@ mod tests {
             };
             next_step(&lines.iter().map(line).collect::<Vec<_>>(), &[])
         };
-        assert!(next(&[("unsealed", &["b"])]).contains("put a key above"));
+        assert!(next(&[("unsealed", &["b"])]).contains("add a key above"));
         assert!(next(&[("9c4e", &["b"]), ("unsealed", &["c", "d"])]).ends_with("the keyring of c, d"));
         assert!(next(&[("9c4e", &["b"]), ("1234", &[])]).contains("remove the lines below"));
         assert!(next(&[("9c4e", &["b"])]).starts_with("nothing to do"));

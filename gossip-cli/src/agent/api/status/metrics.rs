@@ -26,7 +26,7 @@ fn agent(page: &mut Metrics, state: &State) {
     }
     page.counter(
         "handler_events_dropped_total",
-        "Events dropped because too many waited for a handler.",
+        "Events dropped because the handler queue was full.",
         state.hooks.dropped(),
     );
     page.gauge("handlers_running", "Event handlers that are running.", state.hooks.running());
@@ -39,7 +39,11 @@ fn agent(page: &mut Metrics, state: &State) {
     for (result, count) in [("succeeded", &state.reloads.succeeded), ("failed", &state.reloads.failed)] {
         page.sample("config_reloads_total", &[("result", result)], count.load(Relaxed));
     }
-    page.family("http_refused_total", "counter", "Requests and connections that were refused unread, by reason.");
+    page.family(
+        "http_refused_total",
+        "counter",
+        "Requests and connections that were rejected without being read, by reason.",
+    );
     for refusal in Refusal::ALL {
         page.sample("http_refused_total", &[("reason", refusal.name())], state.http.count(refusal));
     }
