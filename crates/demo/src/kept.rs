@@ -59,7 +59,9 @@ async fn vote(seats: &[Mesh], round: u64) -> Result<(), BoxError> {
     for (mesh, number) in seats.iter().zip(round..) {
         sleep(PACE).await;
         let is_yes = number % 5 != 2;
-        mesh.committee().vote(id, is_yes, if is_yes { "the tests pass" } else { "the notes are missing" }).await?;
+        mesh.committee()
+            .vote(id, is_yes, if is_yes { "the tests pass" } else { "the release notes are missing" })
+            .await?;
     }
     Ok(())
 }

@@ -20,11 +20,11 @@ use show::Show;
 pub use work::SKILL;
 
 const NEXT_STEPS: &str = "
-Try next, as options of this command (with `cargo run`, behind `--`):
-  --nodes 64     a larger cluster
-  --data FILE    your own catalogue: a JSON object with 20 keys or more
-  --keep         the cluster goes on, so that you can look into it
-README.md has a first Rust program, and docs/start.md a first pair of agents.";
+Try next: run this command with these options (with `cargo run`, put them after `--`).
+  --nodes 64     run a larger cluster
+  --data FILE    use your own catalogue: a JSON object with at least 20 keys
+  --keep         keep the cluster running for inspection
+See README.md to write your first Rust program, or docs/start.md to start your first two agents.";
 
 /// Runs all phases and prints a report. Fails at the first phase that does not finish in time. Returns the
 /// cluster if it is to be kept.
@@ -39,12 +39,12 @@ pub async fn run(args: DemoArgs, json: bool) -> Result<Option<Kept>, Failure> {
             "the catalogue has {} entries; at least {least} are needed",
             catalogue.len()
         ))
-        .hint("only the outermost array or object counts; `jq .NAME` takes an inner one out"));
+        .hint("only entries of the top-level array or object are counted; use `jq .NAME` to extract a nested one"));
     }
     let mut demo = Demo::start(args.nodes.into(), catalogue, Show::new(!json)).await?;
     demo.show.explain(&format!(
-        "{} members run in this process, each with its own sockets. None is a server.\n\
-         Each phase counts the checks that have passed.",
+        "{} members are running in this process, each with its own sockets. There is no central server.\n\
+         Each phase shows how many of its checks have passed.",
         args.nodes
     ));
     let outcome = demo.run().await;

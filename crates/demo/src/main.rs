@@ -21,7 +21,9 @@ struct Cli {
 async fn run(demo: DemoArgs, json: bool) -> Result<(), Failure> {
     let Some(kept) = gossip_demo::run(demo, json).await? else { return Ok(()) };
     let agent = format!("gossip agent --join {} --cluster {} --http 127.0.0.1", kept.contact, kept.cluster);
-    output::note(&format!("the cluster works until Ctrl-C; `{agent}` joins it and serves its page"));
+    output::note(&format!(
+        "the cluster keeps running until you press Ctrl-C; run `{agent}` to join it and serve the status page"
+    ));
     kept.work().await.map(drop)
 }
 

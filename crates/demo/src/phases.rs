@@ -63,7 +63,8 @@ impl Demo {
     }
 
     async fn join(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("join", 10, "Each member knows one address. Gossip tells it of all the others.");
+        let begun =
+            self.begin("join", 10, "Each member starts with one address and discovers all the others through gossip.");
         for index in 1..self.fleet.members.len() {
             self.fleet.join(index)?;
         }
@@ -71,7 +72,8 @@ impl Demo {
     }
 
     async fn import(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("import", 12, "One member writes the catalogue. All others get a copy of each key.");
+        let begun =
+            self.begin("import", 12, "One member writes the catalogue. Every key is replicated to all other members.");
         let entries = self.catalogue.clone();
         for (key, value) in &entries {
             self.write(0, |handle| handle.set(Scope::Shared, key.as_bytes(), value.as_bytes()).map(drop), key)?;
@@ -81,8 +83,11 @@ impl Demo {
     }
 
     async fn broadcast(&mut self) -> Result<(), Failure> {
-        let begun =
-            self.begin("broadcast", 5, "One member publishes a message. The others pass it on until all have it.");
+        let begun = self.begin(
+            "broadcast",
+            5,
+            "One member publishes a message. The others forward it until everyone has received it.",
+        );
         let sender = self.fleet.members.len() - 1;
         let handle = self.fleet.mesh(sender)?.handle();
         let message = handle
@@ -92,7 +97,7 @@ impl Demo {
     }
 
     async fn delete(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("delete", 5, "Other members delete ten keys. The keys vanish everywhere.");
+        let begun = self.begin("delete", 5, "Other members delete ten keys. The deletions propagate to every member.");
         // The deleted keys are spread over the catalogue, and deleted by members that did not write them.
         let step = self.catalogue.len() / DELETED;
         let gone: Vec<Entry> = self.catalogue.iter().step_by(step).take(DELETED).cloned().collect();
@@ -105,7 +110,8 @@ impl Demo {
     }
 
     async fn kill(&mut self) -> Result<Vec<usize>, Failure> {
-        let begun = self.begin("crash", 18, "Three members are killed. They miss their pings, and are declared down.");
+        let begun =
+            self.begin("crash", 18, "Three members are killed. They stop responding to pings and are declared down.");
         let nodes = self.fleet.members.len();
         let victims: Vec<usize> = (1..=KILLED).map(|which| which * (nodes - 1) / (KILLED + 1) + 1).collect();
         for victim in &victims {
@@ -117,7 +123,8 @@ impl Demo {
     }
 
     async fn revive(&mut self, victims: &[usize]) -> Result<(), Failure> {
-        let begun = self.begin("return", 10, "The three start again, empty. They join, and fetch the keys.");
+        let begun =
+            self.begin("return", 10, "The three members restart with no data, rejoin the cluster and fetch the keys.");
         for victim in victims {
             self.fleet.revive(*victim).await?;
         }
@@ -133,7 +140,8 @@ impl Demo {
         key: &str,
     ) -> Result<(), Failure> {
         let mesh = self.fleet.mesh(index)?;
-        write(mesh.handle()).map_err(|error| Failure::input(format!("{}: the key {key:?}: {error}", mesh.name())))
+        write(mesh.handle())
+            .map_err(|error| Failure::input(format!("{}: cannot write the key {key:?}: {error}", mesh.name())))
     }
 
     pub(crate) fn begin(&mut self, name: &'static str, seconds: u64, explanation: &str) -> Begun {

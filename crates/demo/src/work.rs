@@ -43,8 +43,7 @@ impl Demo {
 
     /// Kills a worker in the middle of its tasks. Another worker finishes them.
     async fn kill_a_worker(&mut self) -> Result<(), Failure> {
-        let begun =
-            self.begin("failover", 30, "A worker is killed in the middle of its tasks. Another one finishes them.");
+        let begun = self.begin("failover", 30, "A worker is killed while running tasks. Another worker finishes them.");
         let (victim, started) = (self.fleet.members.len() - 1, Arc::new(Notify::new()));
         let starts = Arc::clone(&started);
         let never_ends = move |_| {
@@ -64,7 +63,7 @@ impl Demo {
 
     /// Bootstraps a committee, whose members acquire one lock in turn with increasing fencing tokens.
     async fn pass_a_lock_on(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("lock", 30, "Five members form a committee, and hold one lock in turn.");
+        let begun = self.begin("lock", 30, "Five members form a committee and take turns holding a lock.");
         let (seats, last_token) = (self.seats()?, Arc::new(AtomicU64::new(0)));
         let names: Vec<String> = seats.iter().map(|mesh| mesh.name().into()).collect();
         let hold = |(index, mesh): (usize, Mesh)| {
@@ -83,7 +82,7 @@ impl Demo {
                 let is_higher = last_token.swap(lock.token(), SeqCst) < lock.token();
                 sleep(BUSY).await;
                 let is_alone = last_token.load(SeqCst) == lock.token();
-                if is_higher && is_alone { Ok(()) } else { Err("two members held the lock at once".into()) }
+                if is_higher && is_alone { Ok(()) } else { Err("two members held the lock at the same time".into()) }
             }
         };
         self.finish(&begun, seats.into_iter().enumerate().map(hold).collect(), "holders").await
@@ -91,7 +90,7 @@ impl Demo {
 
     /// Four of five members agree to a proposal, and all five read the outcome.
     async fn take_a_vote(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("vote", 15, "They vote on a proposal. All five count the same result, four to one.");
+        let begun = self.begin("vote", 15, "They vote on a proposal. All five see the same result: four to one.");
         let seats = self.seats()?;
         // The voters are named, because some may still be waiting for their seats.
         let voters: Vec<_> = seats.iter().map(Mesh::id).collect();
@@ -141,5 +140,9 @@ fn start_worker(mesh: &Mesh, skill: &str) -> Result<(), Failure> {
 
 async fn run_task(mesh: Mesh, skill: &str, number: usize) -> Result<(), BoxError> {
     let result = mesh.submit(skill, format!("task {number}")).await?.result().await?;
-    if result == format!("TASK {number}") { Ok(()) } else { Err(format!("task {number} has a wrong result").into()) }
+    if result == format!("TASK {number}") {
+        Ok(())
+    } else {
+        Err(format!("task {number} returned the wrong result").into())
+    }
 }

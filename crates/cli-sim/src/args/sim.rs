@@ -114,13 +114,14 @@ impl FromStr for Seeds {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let number = |part: &str| part.parse::<u64>().map_err(|_| format!("`{part}` is not a seed: write N or A..B"));
+        let number =
+            |part: &str| part.parse::<u64>().map_err(|_| format!("`{part}` is not a seed: expected N or A..B"));
         let range = match text.split_once("..") {
             Some((first, last)) => number(first)?..=number(last)?,
             None => number(text)?..=number(text)?,
         };
         if range.is_empty() {
-            return Err(format!("`{text}` has no seeds: the first must not be larger than the last"));
+            return Err(format!("`{text}` is an empty range: the first seed must not be larger than the last"));
         }
         Ok(Self(range))
     }
@@ -139,7 +140,7 @@ impl FromStr for Setting {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once('=') {
             Some((path, value)) if !path.is_empty() => Ok(Self { path: path.into(), value: value.into() }),
-            _ => Err(format!("`{text}` is not a setting: write PATH=VALUE, such as network.loss=0.1")),
+            _ => Err(format!("`{text}` is not a setting: expected PATH=VALUE, such as network.loss=0.1")),
         }
     }
 }

@@ -46,12 +46,12 @@ pub struct TuneArgs {
 
 fn share(text: &str) -> Result<f64, String> {
     let share = text.parse().ok().filter(|share| (0.0..=0.5).contains(share));
-    share.ok_or_else(|| "write a share from 0 to 0.5, such as 0.05 for 5 %".into())
+    share.ok_or_else(|| "expected a fraction from 0 to 0.5, such as 0.05 for 5 %".into())
 }
 
 fn positive_rate(text: &str) -> Result<u64, String> {
     match gossip_cli_common::size::parse_rate(text)? {
-        0 => Err("write a number of bytes above 0".into()),
+        0 => Err("expected a number of bytes greater than 0".into()),
         rate => Ok(rate),
     }
 }

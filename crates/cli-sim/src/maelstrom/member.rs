@@ -33,7 +33,7 @@ impl Member {
         now: Instant,
     ) -> Result<Self, Failure> {
         let invalid =
-            || Failure::input("the message `init` needs `node_id` and, with that name among others, `node_ids`");
+            || Failure::input("the `init` message requires `node_id`, and a `node_ids` list that includes it");
         let names = init.get("node_ids").and_then(Value::as_array).ok_or_else(invalid)?;
         let names: Option<Vec<String>> = names.iter().map(|name| Some(name.as_str()?.to_string())).collect();
         let (names, name) = (names.ok_or_else(invalid)?, init.get("node_id").and_then(Value::as_str));

@@ -22,8 +22,13 @@ pub(super) struct Message {
 impl Message {
     pub(super) fn read(line: &str) -> Result<Self, Failure> {
         serde_json::from_str(line).map_err(|error| {
-            Failure::input(format!("no Maelstrom message: {error}: {}", line.chars().take(200).collect::<String>()))
-                .hint("each line is an object with `src`, `dest` and `body`; `gossip help maelstrom` has an example")
+            Failure::input(format!(
+                "invalid Maelstrom message: {error}: {}",
+                line.chars().take(200).collect::<String>()
+            ))
+            .hint(
+                "each line must be an object with `src`, `dest` and `body`; see `gossip help maelstrom` for an example",
+            )
         })
     }
 

@@ -34,7 +34,7 @@ pub fn run(args: &MaelstromArgs) -> Result<(), Failure> {
     let input = Lines::new(Input::file_or_stdin(Path::new("-"))?, MAX_LINE, "a message")?;
     std::thread::spawn(move || input.map(|line| text(line?)).try_for_each(|line| to.send(line)));
     let mut seed = [0; 32];
-    getrandom::fill(&mut seed).map_err(|error| Failure::failed(format!("no random bytes: {error}")))?;
+    getrandom::fill(&mut seed).map_err(|error| Failure::failed(format!("cannot generate random bytes: {error}")))?;
     let (mut session, clock) = (Session::new(args, seed), Clock::new());
     while let Some(lines) = next(&lines, session.due().map(|due| due.since(clock.now())))? {
         let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

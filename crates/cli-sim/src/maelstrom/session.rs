@@ -69,8 +69,8 @@ impl Session {
                 self.begun = request.answer(Ok(serde_json::Map::new())).map(|answer| (now + settling, answer));
                 return Ok(());
             }
-            ("init", Some(_)) => Err(Refusal::malformed("the node has begun already")),
-            (_, None) => Err(Refusal::unavailable("the node waits for `init`")),
+            ("init", Some(_)) => Err(Refusal::malformed("the node is already initialised")),
+            (_, None) => Err(Refusal::unavailable("the node has not received `init` yet")),
             (_, Some(member)) => workload::answer(member, self.workload, &request),
         };
         out.extend(request.answer(answer));

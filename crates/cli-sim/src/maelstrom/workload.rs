@@ -30,10 +30,10 @@ pub(super) fn answer(
         (Workload::GCounter | Workload::PnCounter, "add") => {
             let delta = request.field("delta")?;
             let delta = delta.as_i64().filter(|delta| *delta >= 0 || workload == Workload::PnCounter);
-            count(member, delta.ok_or_else(|| Refusal::malformed("`delta` is no number that can be added"))?)
+            count(member, delta.ok_or_else(|| Refusal::malformed("`delta` is not a valid increment for this counter"))?)
         }
         (Workload::GCounter | Workload::PnCounter, "read") => with("value", counted(member)?),
-        (_, kind) => Err(Refusal::unsupported(format!("the workload has no request `{kind}`"))),
+        (_, kind) => Err(Refusal::unsupported(format!("the workload does not support `{kind}` requests"))),
     }
 }
 

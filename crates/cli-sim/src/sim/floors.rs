@@ -26,7 +26,7 @@ pub(crate) fn run(args: &SimFloorsArgs, json: bool) -> Result<(), Failure> {
     let rows = floors().into_iter().filter(wanted).collect::<Vec<_>>();
     if rows.is_empty() {
         let only = args.only.as_deref().unwrap_or_default();
-        return Err(Failure::input(format!("no table is named `{only}`, and no scenario's name begins so"))
+        return Err(Failure::input(format!("`{only}` is neither the name of a table nor a prefix of a scenario name"))
             .hint("`gossip sim list` shows the built-in scenarios"));
     }
     let mut judged = Vec::new();
@@ -61,7 +61,7 @@ pub(crate) fn run(args: &SimFloorsArgs, json: bool) -> Result<(), Failure> {
     }
     let broken = judged.iter().filter(|judged| !judged.judgement.holds).count();
     if broken > 0 {
-        return Err(Failure::failed(format!("{broken} of {} floors are missed", judged.len())));
+        return Err(Failure::failed(format!("{broken} of {} thresholds were not met", judged.len())));
     }
     Ok(())
 }

@@ -48,7 +48,7 @@ fn report(scenario: &Scenario, seeds: &Seeds) -> Result<Report, Failure> {
     let seeds = seeds.into_iter().collect::<Result<Vec<SeedReport>, RunError>>();
     let seeds = seeds.map_err(|error| {
         Failure::failed(&error)
-            .hint("a node violated an invariant that must hold in every scenario; run the same seed to repeat it")
+            .hint("a node violated an invariant that must hold in every scenario; run the same seed to reproduce it")
     })?;
     Ok(Report::new(scenario, seeds))
 }

@@ -25,7 +25,7 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     match &scenario {
         Some(scenario) if scenario.is_lasting() => replay_lasting(Some(scenario), args, json),
         None if args.lasting && args.trace => replay_lasting(None, args, json),
-        _ if args.trace => Err(Failure::input("--trace needs --lasting, or a scenario with `lasting = true`")),
+        _ if args.trace => Err(Failure::input("--trace requires --lasting, or a scenario with `lasting = true`")),
         Some(scenario) => judge_scenario(scenario, &args.seeds, json),
         None => judge_drawn(args, json),
     }
@@ -75,7 +75,7 @@ fn judge_drawn(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
         print_table(&outside.iter().map(to_cells).collect::<Vec<_>>())?;
         print_findings(&findings)?;
         for (seed, wait) in &waits {
-            output::bytes(format!("seed {seed} waited for this: {wait}\n").as_bytes())?;
+            output::bytes(format!("seed {seed} was waiting on: {wait}\n").as_bytes())?;
         }
         print_reached(&reached)?;
         for text in files.iter().take(SHOWN) {
@@ -84,11 +84,11 @@ fn judge_drawn(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     }
     let broken = outside.iter().filter(|run| run.outcome.is_err()).count();
     if args.members && broken > 0 {
-        Err(Failure::failed(format!("{broken} of {count} runs broke a promise")))
+        Err(Failure::failed(format!("{broken} of {count} runs violated a guarantee")))
     } else if args.members || outside.is_empty() {
         Ok(())
     } else {
-        Err(Failure::failed(format!("{} of {count} networks missed a bound", outside.len())))
+        Err(Failure::failed(format!("{} of {count} networks exceeded a bound", outside.len())))
     }
 }
 
@@ -109,7 +109,9 @@ fn smallest_files(runs: &[Examination], json: bool) -> Vec<String> {
     for run in runs {
         if !json {
             let seed = run.conditions.seed();
-            output::note(&format!("seed {seed} misses a bound: shrinking its scenario; --no-shrink skips that"));
+            output::note(&format!(
+                "seed {seed} exceeded a bound: shrinking its scenario (use --no-shrink to skip this)"
+            ));
         }
         files.push(file(&run.shrink()));
     }
@@ -234,7 +236,7 @@ fn judge_scenario(scenario: &Scenario, seeds: &Seeds, json: bool) -> Result<(), 
     }
     // With full members, a violated guarantee already fails the run with an error. Their bounds only measure speed.
     let missed = judged.iter().filter(|(_, bound)| !bound.holds() && !scenario.has_members()).count();
-    if missed > 0 { Err(Failure::failed(format!("{missed} of {} bounds are missed", judged.len()))) } else { Ok(()) }
+    if missed > 0 { Err(Failure::failed(format!("{missed} of {} bounds were exceeded", judged.len()))) } else { Ok(()) }
 }
 
 /// Returns the scenario file that replays a run, with a comment on the worst bound.

@@ -46,7 +46,8 @@ pub fn run(args: &TuneArgs, json: bool) -> Result<(), Failure> {
 }
 
 fn unwritable(path: &Path, error: &io::Error) -> Failure {
-    Failure::failed(format!("cannot write {}: {error}", path.display())).hint("--plot needs a file to create")
+    Failure::failed(format!("cannot write {}: {error}", path.display()))
+        .hint("pass the path of a writable file to --plot")
 }
 
 /// Runs each trial with each seed, and returns the outcomes, those with the least traffic first.
@@ -84,14 +85,17 @@ fn unreachable(outcomes: &[Outcome], args: &TuneArgs) -> Failure {
     };
     let within = fastest(&mut outcomes.iter().filter(|outcome| outcome.bytes <= args.budget as f64));
     let hint = match (within, fastest(&mut outcomes.iter()), outcomes.first()) {
-        (Some((t99, bytes)), ..) => format!("within the budget the fastest takes {t99:.0} ms, at {bytes:.0} bytes/s"),
+        (Some((t99, bytes)), ..) => {
+            format!("the fastest configuration within the budget takes {t99:.0} ms, at {bytes:.0} bytes/s")
+        }
         (None, Some((t99, bytes)), Some(least)) => {
             format!(
-                "the least traffic is {:.0} bytes/s; the fastest takes {t99:.0} ms, at {bytes:.0} bytes/s",
+                "the least traffic is {:.0} bytes/s; the fastest configuration takes {t99:.0} ms, at {bytes:.0} \
+                 bytes/s",
                 least.bytes
             )
         }
-        _ => "in no run all messages reached 99 % of the members".into(),
+        _ => "no run delivered all messages to 99 % of the members".into(),
     };
     let (target, budget) = (args.target, args.budget);
     Failure::failed(format!("no configuration reaches {target:?} with {budget} bytes/s")).hint(hint)

@@ -68,8 +68,8 @@ pub(super) fn draw(outcomes: &[Outcome], proposed: Option<&Outcome>, args: &Tune
         svg += &line("grid", [LEFT, y(tick), RIGHT, y(tick)]);
         svg += &text(LEFT - 8.0, y(tick) + 4.0, "end", &tick.to_string());
     }
-    svg += &text(RIGHT, BOTTOM + 38.0, "end", "bytes per second that each member sends");
-    svg += &text(12.0, 20.0, "start", "time to 99 % of the members, in ms");
+    svg += &text(RIGHT, BOTTOM + 38.0, "end", "bytes per second sent by each member");
+    svg += &text(12.0, 20.0, "start", "time to reach 99 % of the members, in ms");
     if budget <= across.end {
         svg += &line("limit", [x(budget), TOP, x(budget), BOTTOM]);
     }

@@ -93,7 +93,7 @@ impl Users {
         self.claim.take_if(|(claimant, _)| *claimant == member);
         self.world.stop(member);
         let stopped = self.try_wait(MAX_WAIT, |users| !users.world.is_running(member));
-        stopped.map(drop).ok_or_else(|| format!("n{member} does not stop"))
+        stopped.map(drop).ok_or_else(|| format!("n{member} did not stop"))
     }
 
     pub(super) fn work_for(&mut self, time: Duration) -> Result<(), String> {
@@ -113,7 +113,7 @@ impl Users {
         self.run(time);
         self.check_tasks()?;
         if let Some((id, _)) = self.starts.iter().find(|(_, starts)| **starts > 1) {
-            return Err(format!("{id} has no retries, and has started twice"));
+            return Err(format!("{id} started twice although it has no retries"));
         }
         Ok(Figures { killed: self.killed.len(), still_held: self.open.len(), ..self.figures })
     }
@@ -178,7 +178,7 @@ impl Users {
         let waited = now.since(self.locked_at);
         self.figures.longest_lock_wait = self.figures.longest_lock_wait.max(waited);
         if waited > MAX_WAIT {
-            return Err(format!("there has been no lock since {:?}", self.locked_at));
+            return Err(format!("no lock has been granted since {:?}", self.locked_at));
         }
         if let Some((member, number)) = self.claim {
             match self.world.with_member(member, |services, _, _| services.committee().held(number, now)) {

@@ -351,9 +351,7 @@ impl<L: Layer<u64>> Host<L> {
                 if process.spins.0 == stage.now { (stage.now, process.spins.1 + 1) } else { (stage.now, 0) };
             if process.spins.1 > SPINS {
                 let (node, layer) = (process.node.poll_timeout(), process.layer.poll_timeout());
-                return Err(format!(
-                    "requests a timer for the same instant without end: node {node:?}, layer {layer:?}"
-                ));
+                return Err(format!("keeps requesting a timer for the same instant: node {node:?}, layer {layer:?}"));
             }
             if is_due(process.node.poll_timeout()) {
                 process.node.handle_timeout(now);
@@ -408,7 +406,7 @@ impl<L: Layer<u64>> Host<L> {
                     && let Some(transmit) = process.node.poll_transmit(now, lane, &mut self.buffer)
                 {
                     room -= 1;
-                    let packet = self.buffer.get(..transmit.len).ok_or("wrote beyond its buffer")?;
+                    let packet = self.buffer.get(..transmit.len).ok_or("wrote past the end of its buffer")?;
                     let open = |cluster| {
                         let to = process.node.members().at(&transmit.to)?;
                         self.keys.open(cluster, lane, Identity::new(to.id, to.generation), packet)

@@ -212,8 +212,12 @@ impl Ledger {
         let write = self.write_of(entry.scope, entry.key, entry.version)?;
         match self.writes[write].value {
             Some((bytes, salt)) if entry.value == Self::content(bytes, salt) => Ok(write),
-            Some(_) => Err(format!("holds {} with another value than was written", String::from_utf8_lossy(entry.key))),
-            None => Err(format!("holds a value of {} in a version without one", String::from_utf8_lossy(entry.key))),
+            Some(_) => {
+                Err(format!("holds {} with a different value from the one written", String::from_utf8_lossy(entry.key)))
+            }
+            None => {
+                Err(format!("holds a value for {} in a version that has no value", String::from_utf8_lossy(entry.key)))
+            }
         }
     }
 }

@@ -144,7 +144,7 @@ impl Service {
         let first_open = (self.round + 1).saturating_sub(OPEN_SESSIONS);
         let is_visible = |number| kv.get(Scope::Shared, session_key(number).as_bytes()).is_some();
         if self.round >= REPAIR_ROUNDS && !is_visible(first_open) {
-            return Err(format!("m{member} lacks the open {}", session_key(first_open)));
+            return Err(format!("m{member} is missing the open {}", session_key(first_open)));
         }
 
         let closed_below = self.closed_below[member].max(first_open.saturating_sub(REPAIR_ROUNDS));
@@ -163,7 +163,7 @@ impl Service {
             let content = self.cluster.node(member).kv().content(Scope::Shared, key.as_bytes());
             let count = content.map_or(0, |mut content| content.counter().get());
             if count != expected {
-                return Err(format!("m{member} counts {count} in {key}, in place of {expected}"));
+                return Err(format!("m{member} counts {count} in {key}, instead of {expected}"));
             }
         }
         Ok(())

@@ -129,7 +129,7 @@ fn put_item(item: &mut Item, keys: &[String], value: Value) -> Result<(), String
             let old = old.ok_or_else(|| format!("`{key}` is no index here: there are {count}, counted from 0"))?;
             put_item(old, rest, value)
         }
-        _ => Err(format!("there can be no `{key}` inside a value")),
+        _ => Err(format!("cannot set `{key}` inside a scalar value")),
     }
 }
 
@@ -248,7 +248,7 @@ mod tests {
         let mut document = document();
         assert!(document.set("a b", "1").is_err());
         assert!(document.set("nodes = 1\nx", "2").is_err());
-        assert!(document.set("nodes.x", "2").unwrap_err().problem.contains("inside a value"));
+        assert!(document.set("nodes.x", "2").unwrap_err().problem.contains("inside a scalar value"));
         assert!(document.set("event.7.at", "1s").unwrap_err().problem.contains("there are 1"));
     }
 }

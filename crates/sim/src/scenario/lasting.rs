@@ -47,7 +47,7 @@ pub(super) fn read_handicap(
         _ => {
             let field = section.required("config")?;
             if !at.is_zero() {
-                return Err(field.error("cannot change in a running node: set at = \"0s\""));
+                return Err(field.error("cannot be changed in a running node: set at = \"0s\""));
             }
             let toml::Value::Table(table) = field.plain()? else { return Err(field.error("must be a table")) };
             config::overlay(&Config::lan(), &table).map_err(|error| field.error(error.to_string()))?;
@@ -61,7 +61,7 @@ pub(super) fn read_handicap(
 pub(super) fn misfit(action: &Action) -> Option<&'static str> {
     let is_work = matches!(action, Action::Work(work) if matches!(work.kind, Kind::Write | Kind::Message | Kind::Send));
     (!is_work && effect_of(action).is_none()).then_some(
-        "cannot be judged with `lasting`: use write, message, send, or one of crash, restart, partition, pause, lag, \
+        "cannot be checked with `lasting`: use write, message, send, or one of crash, restart, partition, pause, lag, \
          link, nat, turns, unread and limits with named nodes",
     )
 }
@@ -69,11 +69,11 @@ pub(super) fn misfit(action: &Action) -> Option<&'static str> {
 /// Returns why an event cannot be part of a lasting scenario of whole members.
 pub(super) fn member_misfit(action: &Action, member: &Member) -> Option<&'static str> {
     match action {
-        Action::Handicap(_) => Some("is for plain nodes: remove the section [member]"),
+        Action::Handicap(_) => Some("applies only to plain nodes: remove the section [member]"),
         Action::Work(work) if work.kind == Kind::Task => None,
         Action::Operation(_) | Action::Clock(_) => read_member::misfit(action, Some(member)),
         _ => effect_of(action).is_none().then_some(
-            "cannot be judged with `lasting` and [member]: use task, clock, start, stop, script, rollout, or one of \
+            "cannot be checked with `lasting` and [member]: use task, clock, start, stop, script, rollout, or one of \
              crash, restart, partition, pause, lag, link and nat with named nodes",
         ),
     }

@@ -67,12 +67,12 @@ pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
     if spec.slots() > MAX_NODES {
         let slots = spec.slots();
         let cause = if spec.member.is_some() { "events" } else { "churn" };
-        return Err(
-            duration_field.error(format!("lets {cause} raise the number of nodes to {slots}: at most {MAX_NODES}"))
-        );
+        return Err(duration_field.error(format!(
+            "allows {cause} to raise the number of nodes to {slots}: at most {MAX_NODES} are supported"
+        )));
     }
     if is_lasting && spec.healthy().is_empty() {
-        return Err(root.error("lasting", "needs a healthy node, but all have a fault that stays".to_owned()));
+        return Err(root.error("lasting", "needs a healthy node, but every node has a permanent fault".to_owned()));
     }
     root.finish()?;
     Ok(spec)

@@ -77,7 +77,7 @@ fn read_restart(section: &mut Section<'_>, nodes: usize, at: Duration) -> Result
             "damaged" => State::Damaged,
             "old" if at < age => {
                 let seconds = age.as_secs_f64();
-                return Err(field.error(format!("a snapshot {seconds} s old does not exist before {seconds} s")));
+                return Err(field.error(format!("a snapshot that is {seconds} s old cannot exist before {seconds} s")));
             }
             "old" => State::Old(age),
             other => return Err(field.error(format!("unknown state `{other}`: use lost, kept or old"))),
@@ -127,7 +127,7 @@ fn read_fractions(field: &Field<'_>) -> Result<Vec<f64>, ScenarioError> {
     if fractions.iter().sum::<f64>() <= 1.0 + 1e-9 {
         Ok(fractions)
     } else {
-        Err(field.error("the fractions add up to more than the whole"))
+        Err(field.error("the fractions add up to more than the whole cluster"))
     }
 }
 

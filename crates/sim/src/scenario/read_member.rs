@@ -84,25 +84,25 @@ pub(super) fn misfit(action: &Action, member: Option<&Member>) -> Option<&'stati
     match (action, member) {
         (Action::Handicap(_) | Action::Restart(Restart { up: Some(_), .. }), _) => Some("needs `lasting = true`"),
         (Action::Work(_) | Action::Full { .. } | Action::SlowDisk { .. } | Action::Operation(_), None) => {
-            Some("needs whole members: add the section [member]")
+            Some("requires full members: add the section [member]")
         }
         (_, None) => {
-            (state == Some(State::Damaged)).then_some("`damaged` needs whole members: add the section [member]")
+            (state == Some(State::Damaged)).then_some("`damaged` requires full members: add the section [member]")
         }
         (Action::Restart(Restart { resets_clock: true, .. }), Some(_)) => {
-            Some("`reset_clock` is for plain nodes: whole members get a new clock at every start")
+            Some("`reset_clock` applies only to plain nodes: full members get a new clock at every start")
         }
-        (Action::Work(work), Some(member)) if work.byzantine && !member.key_pairs => Some("needs member.key_pairs"),
+        (Action::Work(work), Some(member)) if work.byzantine && !member.key_pairs => Some("requires member.key_pairs"),
         (Action::Operation(Operation::Rollout { renews: Renewal::Name, .. }), Some(member))
             if member.setup.contacts != Contacts::Service =>
         {
             Some("replaces all contacts: set member.contacts = \"service\"")
         }
         (Action::Broadcast(_) | Action::Kv(_), _) => {
-            Some("is for plain nodes: whole members have `message` and `write`")
+            Some("applies only to plain nodes: with full members, use `message` and `write`")
         }
         (Action::Leave(_) | Action::Churn(_) | Action::Byzantine(_) | Action::Subscribe(_), _) => {
-            Some("is for plain nodes: remove the section [member]")
+            Some("applies only to plain nodes: remove the section [member]")
         }
         _ => None,
     }

@@ -12,8 +12,11 @@ const LONGEST: Duration = Duration::from_secs(100 * 24 * 3600);
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     match parse_duration(text) {
         Some(duration) if duration <= LONGEST => Ok(duration),
-        Some(_) => Err(format!("`{text}` is longer than a hundred days")),
-        None => Err(format!("`{text}` is no duration: write a whole number and us, ms, s, m or h, such as \"400ms\"")),
+        Some(_) => Err(format!("`{text}` is longer than 100 days")),
+        None => Err(format!(
+            "no duration could be parsed from `{text}`: expected a whole number followed by us, ms, s, m or h, such as \
+             \"400ms\""
+        )),
     }
 }
 
@@ -37,7 +40,8 @@ pub(super) fn rate(text: &str) -> Result<u64, String> {
     match parsed() {
         Some(bits) if bits > 0 => Ok(bits),
         _ => Err(format!(
-            "`{text}` is no rate: write a whole number and bit/s, kbit/s, Mbit/s or Gbit/s, such as \"10Mbit/s\""
+            "no rate could be parsed from `{text}`: expected a whole number followed by bit/s, kbit/s, Mbit/s or \
+             Gbit/s, such as \"10Mbit/s\""
         )),
     }
 }

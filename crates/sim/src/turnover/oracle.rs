@@ -53,13 +53,13 @@ impl Oracle {
         let siblings = keys.flat_map(|held| node.kv().siblings(Scope::Shared, held.key()));
         let values: BTreeSet<Vec<u8>> = siblings.map(|(_, value)| value).collect();
         if let Some(value) = values.difference(&self.values).next() {
-            return Err(format!("the deleted value {value:?} is back"));
+            return Err(format!("the deleted value {value:?} has reappeared"));
         }
         if values.len() + disks != self.values.len() {
-            return Err(format!("{} values are there, not {}", values.len(), self.values.len() - disks));
+            return Err(format!("found {} values, expected {}", values.len(), self.values.len() - disks));
         }
         if node.writers().missed_horizon_at.is_some() {
-            return Err("a member reports that it was away beyond the horizon".into());
+            return Err("a member reports that it was absent for longer than the horizon".into());
         }
         Ok(())
     }

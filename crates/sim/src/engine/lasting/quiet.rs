@@ -52,8 +52,9 @@ pub(super) fn report(
         let total = healthy.iter().map(|node| rates[*node]).sum::<f64>();
         let idle = idle.iter().sum::<f64>() / idle.len() as f64 * heard as f64;
         let most = rates[busiest];
-        let place =
-            format!("{total:.0} {unit} a second, {most:.0} of them at n{busiest}; {heard} idle members have {idle:.0}");
+        let place = format!(
+            "{total:.0} {unit} per second, {most:.0} of them at n{busiest}; {heard} idle members have {idle:.0}"
+        );
         let ratio = if total == 0.0 { 0.0 } else { total / idle };
         findings.add(metric, Some(Value::Real(ratio)), Some(place));
     }

@@ -248,7 +248,12 @@ impl Call {
             Some(Err(refusal)) => format!("is still refused ({refusal})"),
             None => "still waits".to_owned(),
         };
-        format!("n{to} lacks {} bytes from n{}, whose call of {:.2?} {state}", self.content.len(), self.from, self.at)
+        format!(
+            "n{to} is missing {} bytes from n{}, whose call at {:.2?} {state}",
+            self.content.len(),
+            self.from,
+            self.at
+        )
     }
 }
 

@@ -195,6 +195,6 @@ impl World<'_> {
             self.members.facts.presence[node].reported.disk |= result.is_err();
             self.cx().with(node, |services, core, now| services.handle_written(core, now, file, result));
         }
-        Err(format!("disk: the last writes of n{node} have no end"))
+        Err(format!("disk: the last writes of n{node} never complete"))
     }
 }

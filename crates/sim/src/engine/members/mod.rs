@@ -330,7 +330,7 @@ impl World<'_> {
             }
             // The layers also send broadcasts, so a gap can occur without any workload messages.
             Output::Event(Event::Gap { origin, .. }) if self.cx().is_steady(Instant::ZERO) => {
-                return Err(format!("messages: n{node} has a gap in those of {} without a fault", origin.id));
+                return Err(format!("messages: n{node} has a gap in the messages from {} without a fault", origin.id));
             }
             output => {
                 if let Output::Event(event) = &output {

@@ -152,7 +152,7 @@ impl World<'_> {
             return None;
         }
         let awaited = cx.with(node, |services, core, _| services.awaited(core))?;
-        Some(format!("n{node} is not ready, and waits for {awaited:?}{}", cx.views()))
+        Some(format!("n{node} is not ready and is waiting for {awaited:?}{}", cx.views()))
     }
 
     /// Makes the last calls. Returns a description of one that its member has refused.
@@ -165,7 +165,7 @@ impl World<'_> {
                 refused.push((node, work));
             }
         }
-        let first = refused.first().map(|(node, work)| format!("n{node} refuses a call of {:?}", work.kind));
+        let first = refused.first().map(|(node, work)| format!("n{node} rejects a call of kind {:?}", work.kind));
         self.members.recovery.probe = Some((since, refused));
         Ok(first)
     }
@@ -219,17 +219,17 @@ impl World<'_> {
         match away {
             Some(other) if is_late(reached[node]) => {
                 return Err(format!(
-                    "health: n{node} reports no problem, and has not reached n{other} for {SILENCE:?}"
+                    "health: n{node} reports no problem, but has not reached n{other} for {SILENCE:?}"
                 ));
             }
             Some(_) => {}
             None => reached[node] = now,
         }
         if writes.is_some_and(is_late) {
-            return Err(format!("health: n{node} reports no problem, and its disk has hung for {SILENCE:?}"));
+            return Err(format!("health: n{node} reports no problem, but its disk has hung for {SILENCE:?}"));
         }
         if waits.is_some_and(is_late) {
-            return Err(format!("health: n{node} reports no problem, and has had no decision for {SILENCE:?}"));
+            return Err(format!("health: n{node} reports no problem, but has seen no decision for {SILENCE:?}"));
         }
         Ok(())
     }
@@ -326,5 +326,5 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
         }
     }
     (is_lost && !warned)
-        .then(|| format!("the committee has lost its majority, and nobody reports a problem{}", cx.views()))
+        .then(|| format!("the committee has lost its majority, but no member reports a problem{}", cx.views()))
 }

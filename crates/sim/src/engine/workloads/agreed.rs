@@ -88,7 +88,7 @@ impl Workload for AgreedKeys {
             let pause = Some(cx.stage.now.since(call.at));
             if pause > cx.facts.rollout_pause {
                 cx.facts.rollout_pause = pause;
-                cx.facts.longest_call = format!("n{node} has no answer to {call:?}{}", cx.views());
+                cx.facts.longest_call = format!("n{node} has received no response to {call:?}{}", cx.views());
             }
         }
         if cx.follows_replaced_committee(node) {
@@ -117,7 +117,7 @@ impl Workload for AgreedKeys {
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
         self.calls.retain(|(node, life, _), _| cx.runs(*node, *life));
         let ((node, ..), call) = self.calls.iter().find(|((node, ..), _)| cx.must_answer(*node))?;
-        Some(format!("n{node} has no answer to {call:?}"))
+        Some(format!("n{node} has received no response to {call:?}"))
     }
 
     fn waits_since(&self, node: usize, life: usize) -> Option<Instant> {

@@ -61,14 +61,14 @@ impl Workload for Seats {
         let facts = cx.committee(node, |it| (it.id(), it.moment(), it.proofs().len()));
         let Some((Some(id), reached, proofs)) = facts else { return Ok(()) };
         if proofs > 0 {
-            return Err(format!("committee: n{node} names an honest seat a liar"));
+            return Err(format!("committee: n{node} reports an honest seat as Byzantine"));
         }
         // A founder decides before its log is on disk. The notice and all other news wait for that.
         let has_notice = cx.with(node, |_, core, _| core.kv().get(Scope::Shared, COMMITTEE).is_some()) == Some(true);
         let is_stored = has_notice || !matches!(news, ClientNews::Changed);
         let is_replaced = cx.facts.replaced.contains(&id);
         if reached.height > 0 && is_stored && !is_replaced && *cx.facts.committee.get_or_insert(id) != id {
-            return Err(format!("committee: n{node} has decisions of a second committee"));
+            return Err(format!("committee: n{node} has decisions from a second committee"));
         }
         let ClientNews::Decided(moment, changes) = news else { return Ok(()) };
         if cx.facts.has_old_log {
@@ -81,7 +81,7 @@ impl Workload for Seats {
         if then != moment || made != changes || state.is_some_and(|state| *after.get_or_insert(state.clone()) != state)
         {
             let height = moment.height;
-            return Err(format!("committee: height {height} is {made:?} at n{first}, and {changes:?} at n{node}"));
+            return Err(format!("committee: height {height} is {made:?} at n{first}, but {changes:?} at n{node}"));
         }
         if self.decided.len() > REMEMBERED {
             self.decided.pop_first();
@@ -96,7 +96,7 @@ impl Workload for Seats {
             if cx.reports_history(node) {
                 cx.facts.count(Reached::HistoryDiffers);
                 if !cx.may_report_history() {
-                    return Err(format!("committee: n{node} doubts the history without a reason{}", cx.views()));
+                    return Err(format!("committee: n{node} distrusts the history for no reason{}", cx.views()));
                 }
             }
         }
@@ -134,14 +134,14 @@ impl Workload for Seats {
         if let Some((node, ..)) = self.calls.iter().find(|(node, life, _)| cx.runs(*node, *life))
             && (can_found || cx.can_decide())
         {
-            return Some(format!("n{node} has no answer to its list of seats"));
+            return Some(format!("n{node} has received no response to its list of seats"));
         }
         let (newest, seats, wanted) = cx.roster().filter(|_| cx.can_decide())?;
         let height = cx.committee(newest, |it| it.moment().height);
         for seat in seats.iter().copied() {
             let is_behind = cx.committee(seat, |it| it.moment().height).is_some_and(|own| Some(own) < height);
             if is_behind && !cx.reports_history(seat) {
-                return Some(format!("the seat n{seat} is behind{}", cx.views()));
+                return Some(format!("the seat n{seat} is lagging behind{}", cx.views()));
             }
         }
         if wanted.iter().any(|node| !cx.hosts[*node].is_live()) {
@@ -149,12 +149,12 @@ impl Workload for Seats {
         }
         if seats != wanted {
             return Some(format!(
-                "n{newest} knows the seats {seats:?}, and the wanted ones are {wanted:?}{}",
+                "n{newest} has the seats {seats:?}, but the requested seats are {wanted:?}{}",
                 cx.views()
             ));
         }
         let voteless = seats.into_iter().find(|seat| cx.committee(*seat, Committee::has_vote) == Some(false));
-        voteless.map(|seat| format!("n{seat} has a seat, and no vote"))
+        voteless.map(|seat| format!("n{seat} has a seat but cannot vote"))
     }
 }
 
@@ -215,7 +215,7 @@ impl Cx<'_> {
             if let Some((other, ..)) = states.iter().find(|(_, at, theirs)| *at == height && *theirs != machine)
                 && !(self.reports_history(node) && self.reports_history(*other))
             {
-                return Some(format!("n{other} and n{node} differ at height {height}, and do not say so"));
+                return Some(format!("n{other} and n{node} differ at height {height}, but do not report it"));
             }
             states.push((node, height, machine));
         }

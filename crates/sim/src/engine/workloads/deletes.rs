@@ -73,6 +73,6 @@ impl Workload for Deletes {
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
         self.calls.retain(|(node, life, _), _| cx.runs(*node, *life));
         let ((node, ..), (step, key)) = self.calls.iter().find(|((node, ..), _)| cx.must_answer(*node))?;
-        Some(format!("n{node} has no answer to the {step:?} of {key}"))
+        Some(format!("n{node} has received no response to the {step:?} of {key}"))
     }
 }

@@ -53,7 +53,7 @@ impl Workload for DirectMessages {
                 let known = serial_of(&direct.data).and_then(|serial| self.messages.get_mut(&serial));
                 let Some(message) = known.filter(|message| message.to == node && !message.has_arrived) else {
                     return Err(format!(
-                        "messages: n{node} gets a direct message twice, or one that nobody sent to it"
+                        "messages: n{node} received a direct message twice, or one that nobody sent to it"
                     ));
                 };
                 message.has_arrived = true;
@@ -63,10 +63,12 @@ impl Workload for DirectMessages {
                 let Message { to, at, has_arrived } = self.messages[&serial];
                 cx.facts.count_if(result.is_err(), Reached::Undelivered);
                 if result.is_ok() && !has_arrived {
-                    return Err(format!("messages: n{node} is told that n{to} has a message that it lacks"));
+                    return Err(format!(
+                        "messages: n{node} got an acknowledgement for a message that n{to} does not have"
+                    ));
                 }
                 if result.is_err() && cx.is_steady(at) {
-                    return Err(format!("messages: n{node} is told {result:?} for n{to} without a fault"));
+                    return Err(format!("messages: n{node} got {result:?} for n{to} without a fault"));
                 }
             }
             _ => {}
@@ -76,6 +78,6 @@ impl Workload for DirectMessages {
 
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
         let (node, ..) = self.open.keys().find(|(node, life, _)| cx.runs(*node, *life))?;
-        Some(format!("n{node} has no outcome of a direct message"))
+        Some(format!("n{node} has not received the outcome of a direct message"))
     }
 }

@@ -270,14 +270,14 @@ impl Workload for Keys {
         let differs = self.keys.iter().find_map(|(key @ (writer, ..), writes)| {
             let told = |life| self.told.get(&(*writer, life)).copied().unwrap_or(0);
             if writes.iter().any(|write| cx.runs(*writer, write.life) && write.ticket > told(write.life)) {
-                return Some(format!("n{writer} has no answer to a write"));
+                return Some(format!("n{writer} has received no response to a write"));
             }
             let values = live.iter().map(|node| read(cx, *node, *key)).collect::<Vec<_>>();
             if let Some(last) = self.handed_over.get(key)
                 && cx.lost_disks() == 0
                 && values.iter().any(|value| value != last)
             {
-                return Some(format!("{:?} is {values:?}, and was {last:?} at its writer's stop", name(cx, *key)));
+                return Some(format!("{:?} is {values:?}, but was {last:?} when its writer stopped", name(cx, *key)));
             }
             values.iter().any(|value| *value != values[0]).then(|| format!("{:?} is {values:?}", name(cx, *key)))
         });

@@ -101,7 +101,7 @@ impl Workload for Locks {
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
         let mut claims = self.claims.iter();
         let ((node, ..), claim) = claims.find(|((node, life, _), _)| cx.runs(*node, *life) && cx.must_answer(*node))?;
-        Some(format!("n{node} waits for l{}", claim.lock))
+        Some(format!("n{node} is waiting for l{}", claim.lock))
     }
 }
 

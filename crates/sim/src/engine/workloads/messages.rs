@@ -71,7 +71,8 @@ impl Workload for Messages {
             Output::Event(Event::Broadcast(message)) if message.topic() == TOPIC => {
                 let id = message.id;
                 let sent = self.sent.get_mut(&id).filter(|sent| Some(sent.serial) == serial_of(message.payload()));
-                let sent = sent.ok_or_else(|| format!("messages: n{node} delivers {id:?} as nobody sent it"))?;
+                let sent =
+                    sent.ok_or_else(|| format!("messages: n{node} delivers {id:?} in a form that nobody sent"))?;
                 sent.due.remove(&me);
                 if !sent.delivered.insert(me) {
                     return Err(format!("messages: n{node} delivers {id:?} twice"));
@@ -130,7 +131,8 @@ impl Workload for Messages {
                 Some(is_reported) => !is_reported && is_quiet,
                 None => cx.runs(sender, life) && (is_kept || is_quiet),
             };
-            is_promised.then(|| format!("n{node} lacks message {} of n{sender}, sent at {:?}", id.sequence, sent.at))
+            is_promised
+                .then(|| format!("n{node} is missing message {} from n{sender}, sent at {:?}", id.sequence, sent.at))
         })
     }
 }

@@ -59,7 +59,7 @@ impl Workload for Restores {
                 self.versions.iter().find(|(name, saved)| is_lacking(name, **saved))
             });
             if let Some((name, _)) = lacking.flatten() {
-                return Some(format!("n{node} lacks the restored key {name}"));
+                return Some(format!("n{node} is missing the restored key {name}"));
             }
         }
         None

@@ -51,7 +51,7 @@ impl Jobs {
             let is_older = |at| at + Duration::from_secs(2) < ended;
             for (other, job) in self.jobs.iter().filter(|(_, job)| job.origin == origin && job.is_final) {
                 if job.ended.is_some_and(|(at, _)| is_older(at)) && state(cx, origin, *other).is_some() {
-                    return Err(format!("tasks: n{origin} forgets the result of {id}, and keeps the older {other}"));
+                    return Err(format!("tasks: n{origin} evicts the result of {id}, but keeps the older {other}"));
                 }
             }
         }

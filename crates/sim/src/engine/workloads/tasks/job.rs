@@ -113,7 +113,7 @@ impl Job {
             return Err("starts after it has expired".to_owned());
         }
         if self.ended.is_some_and(|(at, _)| at + SPREAD < now) && self.is_owner_current(cx) && !cx.has_disk_faults() {
-            return Err("starts again after its submitter was told the end".to_owned());
+            return Err("starts again after its submitter was notified that it had ended".to_owned());
         }
         // Members that cannot reach each other may both start a task.
         for node in cx.live() {
@@ -122,7 +122,7 @@ impl Job {
                 && self.lives[node].is_some_and(|life| cx.runs(node, life))
                 && cx.is_quiet(cx.stage.now, false)
             {
-                return Err(format!("starts again, and n{node} has had its result for {age:?}"));
+                return Err(format!("starts again, although n{node} has had its result for {age:?}"));
             }
         }
         Ok(())
@@ -163,7 +163,7 @@ impl Job {
         // A member that is down may have been forgotten since the submission.
         let remembered = cx.with(self.origin, |_, core, _| core.members().len() - 1).unwrap_or(self.peers);
         if real < copies.held || (!copies.is_short() && real < self.peers.min(remembered).min(COPIES)) {
-            return Err(format!("has {real} copies among {} other members, and reports {copies:?}", self.peers));
+            return Err(format!("has {real} copies among {} other members, but reports {copies:?}", self.peers));
         }
         Ok(())
     }
@@ -175,15 +175,17 @@ impl Job {
         let is_fixed = self.is_final && self.is_owner_current(cx);
         match outcome {
             Outcome::Done if !self.runs.iter().any(|run| self.result_of(*run) == **result) => {
-                Err("has a result that no run gave".to_owned())
+                Err("has a result that no run produced".to_owned())
             }
             Outcome::Done
                 if self.told.get_or_insert_with(|| Arc::clone(result)) != result && (is_quiet || is_fixed) =>
             {
                 Err("changes its result".to_owned())
             }
-            Outcome::Cancelled if !self.is_cancelled => Err("is cancelled, and nobody asked for that".to_owned()),
-            Outcome::Expired if self.settings.expires.is_none() => Err("expires without an expiry".to_owned()),
+            Outcome::Cancelled if !self.is_cancelled => Err("is cancelled, although nobody requested it".to_owned()),
+            Outcome::Expired if self.settings.expires.is_none() => {
+                Err("expires although it has no expiry time".to_owned())
+            }
             _ => Ok(()),
         }
     }

@@ -170,7 +170,7 @@ impl Workload for Jobs {
         self.check_keys(cx)?;
         let is_late = |job: &Job| job.differs_since.is_some_and(|since| since + AGREEMENT < cx.stage.now);
         if let Some((id, job)) = self.jobs.iter().find(|(_, job)| is_late(job)) {
-            let why = format!("has had different results for {AGREEMENT:?} in a whole cluster");
+            let why = format!("has had conflicting results for {AGREEMENT:?} in a healthy cluster");
             return Err(job.report(cx, *id, job.origin, &why));
         }
         self.watch_forgetting(cx)
@@ -191,7 +191,7 @@ impl Workload for Jobs {
         }
         let job = self.jobs.get_mut(id).ok_or_else(|| format!("tasks: n{node} has {id}, which nobody submitted"))?;
         let checked = match news {
-            News::Run { task, .. } if task.payload != job.input => Err("starts with another input".to_owned()),
+            News::Run { task, .. } if task.payload != job.input => Err("starts with the wrong input".to_owned()),
             News::Run { start, .. } => self.begin_run(cx, node, *id, *start),
             News::Kept(_) => job.check_copies(cx, *id),
             News::Ended(_) => state(cx, node, *id).map_or(Ok(()), |(state, _)| {
@@ -293,7 +293,7 @@ impl Workload for Jobs {
                 None if job.kept.is_none_or(|copies| copies.saturating_sub(job.dropped) < lost_disks) => None,
                 None if is_forgotten_by_all => None,
                 None if job.may_vanish && known.iter().all(|(_, state)| matches!(state, State::Ended { .. })) => None,
-                None if known.is_empty() => Some("was accepted, and no member has it".to_owned()),
+                None if known.is_empty() => Some("was accepted, but no member has it".to_owned()),
                 _ => Some(format!("has not ended at its owner: {}", describe(&known))),
             };
             why.map(|why| (*id, why))

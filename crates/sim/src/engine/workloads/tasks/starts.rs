@@ -122,10 +122,10 @@ impl Job {
             let record = state(cx, *witness, id);
             match outcome_of(&view.state) {
                 Some(outcome @ (Outcome::Cancelled | Outcome::Done)) if has_only_disk => {
-                    return Err(format!("starts from an old copy on a disk, and was {outcome:?} at n{witness}"));
+                    return Err(format!("starts from a stale copy on disk, although it was {outcome:?} at n{witness}"));
                 }
                 Some(Outcome::Cancelled) if is_in_reach && record.is_some_and(|(state, _)| state == view.state) => {
-                    return Err(format!("starts, and is cancelled at n{witness}"));
+                    return Err(format!("starts, although it is cancelled at n{witness}"));
                 }
                 _ => {}
             }
