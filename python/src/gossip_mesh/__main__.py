@@ -1,4 +1,4 @@
-"""Runs the workers that modules declare, in supervised processes on one agent."""
+"""Runs the workers declared in the given modules, in supervised processes that share one agent."""
 
 import argparse
 import asyncio
@@ -20,23 +20,26 @@ def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m gossip_mesh",
         description=__doc__,
-        epilog="With GOSSIP_INVITE and no socket, it starts an agent of its own. Otherwise it uses a running one. "
-        "SIGTERM and Ctrl-C let the running tasks end. A second signal stops them at once.",
+        epilog="If GOSSIP_INVITE is set and no socket is given, the command starts its own agent. Otherwise it "
+        "connects to a running one. SIGTERM and Ctrl-C let running tasks finish. "
+        "A second signal stops them immediately.",
     )
     parser.add_argument(
         "modules",
         nargs="+",
         metavar="MODULE",
-        help="has functions with @gossip_mesh.worker, or sets up the modules after it",
+        help="a module with @gossip_mesh.worker functions, or one that sets up the modules listed after it",
     )
     parser.add_argument("--processes", type=int, default=1, metavar="N", help="default: 1")
-    parser.add_argument("--slots", type=int, metavar="N", help="jobs at a time in each process; default: no limit")
-    parser.add_argument("--skills", action="append", default=[], metavar="A,B", help="offers only these; default: all")
-    parser.add_argument("--reload", action="store_true", help="replaces a process when its source files change")
-    parser.add_argument("--verbose", action="store_true", help="also logs each job that succeeds")
-    parser.add_argument("--grace", type=seconds, default=30, metavar="TIME", help="for running tasks; default: 30s")
-    parser.add_argument("--socket", default=os.environ.get("GOSSIP_SOCKET"), help="of a running agent [GOSSIP_SOCKET]")
-    own = parser.add_argument_group("options of its own agent")
+    parser.add_argument("--slots", type=int, metavar="N", help="concurrent jobs per process; default: no limit")
+    parser.add_argument("--skills", action="append", default=[], metavar="A,B", help="skills to offer; default: all")
+    parser.add_argument("--reload", action="store_true", help="restart a process when its source files change")
+    parser.add_argument("--verbose", action="store_true", help="also log each successful job")
+    parser.add_argument("--grace", type=seconds, default=30, metavar="TIME", help="shutdown grace period; default: 30s")
+    parser.add_argument(
+        "--socket", default=os.environ.get("GOSSIP_SOCKET"), help="socket of a running agent [GOSSIP_SOCKET]"
+    )
+    own = parser.add_argument_group("options for starting an agent")
     own.add_argument("--name")
     own.add_argument("--bind", metavar="ADDRESS")
     own.add_argument("--data-dir", metavar="PATH")
@@ -44,11 +47,11 @@ def _arguments() -> argparse.Namespace:
     own.add_argument("--tag", action="append", default=[], metavar="KEY=VALUE")
     arguments = parser.parse_args()
     if arguments.processes < 1:
-        parser.error("--processes must be 1 or more")
+        parser.error("--processes must be at least 1")
     if arguments.slots is not None and arguments.slots < 1:
-        parser.error("--slots must be 1 or more")
+        parser.error("--slots must be at least 1")
     if not 0 <= arguments.grace < math.inf:
-        parser.error("--grace must be 0 or more seconds")
+        parser.error("--grace must be a finite, non-negative duration")
     return arguments
 
 
@@ -57,8 +60,8 @@ def _open(arguments: argparse.Namespace) -> Opening:
     if os.environ.get("GOSSIP_INVITE") and not arguments.socket:
         return Mesh.join(name=arguments.name, bind=arguments.bind, data_dir=arguments.data_dir, args=more)
     if more or arguments.name or arguments.bind or arguments.data_dir:
-        hint = "set GOSSIP_INVITE, and give no socket, to start an agent with these options"
-        raise InvalidInput("the options of an agent have no effect on a running one", hint)
+        hint = "to start an agent with these options, set GOSSIP_INVITE and do not specify a socket"
+        raise InvalidInput("agent options have no effect on an agent that is already running", hint)
     return Mesh.connect(arguments.socket)
 
 
@@ -85,7 +88,7 @@ async def _supervise(arguments: argparse.Namespace) -> None:
             ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             ended.pop().result()
         finally:
-            log.info("stopping: running tasks have %g s to end", arguments.grace)
+            log.info("stopping: running tasks have %g s to finish", arguments.grace)
             for task in tasks:
                 task.cancel()
             # A second cancellation reaches the tasks, which then kill their processes.

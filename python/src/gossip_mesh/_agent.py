@@ -36,7 +36,9 @@ def find_binary() -> str:
     name = os.environ.get("GOSSIP_BIN") or "gossip"
     if binary := shutil.which(name, path=path):
         return binary
-    raise Error(f"cannot find the program {name}", "install the wheel of gossip-mesh, or set GOSSIP_BIN to its path")
+    raise Error(
+        f"cannot find the program {name}", "install the gossip-mesh wheel, or set GOSSIP_BIN to the program's path"
+    )
 
 
 def socket_folder() -> Path:
@@ -56,7 +58,7 @@ def _own_folder_in(parent: str) -> Path:
 
 def _checked(folder: Path) -> Path:
     if {folder.lstat().st_uid, folder.stat().st_uid} != {os.getuid()} or folder.stat().st_mode & 0o022:
-        raise Error(f"other users can write to {folder}", "set XDG_RUNTIME_DIR to a private folder")
+        raise Error(f"other users can write to {folder}", "set XDG_RUNTIME_DIR to a private directory")
     return folder
 
 
@@ -123,7 +125,7 @@ class Agent:
 
     async def supervise(self) -> None:
         while (code := await asyncio.shield(self._ended)) < 0:
-            log.warning("the agent was killed by signal %d: starting it again", -code)
+            log.warning("the agent was killed by signal %d: restarting it", -code)
             await asyncio.sleep(0.2)
             await self.stop()
             try:
@@ -134,7 +136,9 @@ class Agent:
                 await self.stop()
                 self._options["bind"] = self._given["bind"]
                 await self.start()
-        raise Error(f"the agent has ended with exit code {code}", "the logger gossip_mesh.agent has its last words")
+        raise Error(
+            f"the agent has ended with exit code {code}", "see the gossip_mesh.agent logger for its final output"
+        )
 
     async def await_end(self) -> None:
         """Waits for an agent that stops by itself. A signal would hide its error."""

@@ -48,9 +48,9 @@ class TaskOptions(TypedDict, total=False):
 
 def check_options(options: TaskOptions, *, are_shared: bool = False) -> None:
     if unknown := options.keys() - TaskOptions.__optional_keys__:
-        raise TypeError(f"a task has no option {unknown.pop()!r}")
+        raise TypeError(f"unknown task option {unknown.pop()!r}")
     if are_shared and "idempotency_key" in options:
-        raise InvalidInput("an idempotency key stands for one task", "pass it to `submit` or `run`")
+        raise InvalidInput("an idempotency key stands for one task only", "pass it to `submit` or `run`")
 
 
 def skill_names(skills: Skills) -> list[str]:
@@ -107,7 +107,9 @@ def declared_in(source: ModuleType | Callable[..., Any]) -> list[tuple[Callable[
 def _name(function: Callable[..., Any]) -> str:
     name: str = getattr(function, "__name__", "<")
     if name.startswith("<"):
-        raise InvalidInput(f"{function!r} has no name", "pass a named function or a skill: code is never sent")
+        raise InvalidInput(
+            f"{function!r} has no name", "pass a named function or a skill name: code is never sent to workers"
+        )
     return name
 
 

@@ -18,7 +18,7 @@ from .errors import Busy, LockLost, NotFound, Unconfirmed
 
 # The time that the committee has to answer a claim that does not wait.
 _ANSWER_SECONDS = 10
-_SILENT = "the committee has not answered the claim for %r in %d s: `gossip committee` shows whether it has a majority"
+_SILENT = "the committee has not answered the claim for %r in %d s: run `gossip committee` to check for a majority"
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +82,8 @@ class Committee(Session):
         info = await self.api.call("GET /v1/info")
         if not info.get("data_dir") and (size or info["name"] in members) and (size or len(members)) > 1:
             log.warning(
-                "%s has no data_dir, so a restart costs it its seat; if a majority restarts at once, locks end for good",
+                "%s has no data_dir, so it loses its seat on restart; "
+                "if a majority restarts together, locks stop working permanently",
                 info["name"],
             )
 

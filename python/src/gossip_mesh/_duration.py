@@ -36,4 +36,4 @@ def seconds(text: str) -> float:
         rest = rest[part.end() :]
         if not rest:
             return total
-    raise argparse.ArgumentTypeError("write a number of seconds, or a duration such as 1.5s, 5min or 1h30m")
+    raise argparse.ArgumentTypeError("use a number of seconds, or a duration such as 1.5s, 5min or 1h30m")

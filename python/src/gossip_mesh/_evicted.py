@@ -7,6 +7,7 @@ For the same reason, the error is converted only on its way to the caller.
 import contextlib
 from collections.abc import Iterator
 
+from ._phrases import RESULT_IS_GONE
 from .errors import Error, NotFound, TaskFailed
 
 
@@ -16,7 +17,7 @@ class ResultEvicted(TaskFailed, NotFound):
 
 def is_evicted(error: Error) -> bool:
     """Whether the error reports an evicted result, and has not been converted yet."""
-    return type(error) is Error and error.message.endswith("its result is gone")
+    return type(error) is Error and error.message.endswith(RESULT_IS_GONE)
 
 
 def for_caller(error: Error) -> Error:
@@ -31,7 +32,7 @@ def as_lost(error: Error, task: str) -> ResultEvicted:
     lost = ResultEvicted(error.message, task, "lost")
     lost.hint = error.hint
     lost.kind = error.kind
-    lost.reason = "the cluster has forgotten its result"
+    lost.reason = "the cluster no longer has its result"
     return lost
 
 

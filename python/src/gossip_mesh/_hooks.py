@@ -21,7 +21,9 @@ def on_start(hook: Start) -> Start:
     A plain function runs before the command imports its next module. A coroutine runs later, in the jobs' event loop.
     """
     if not callable(hook) or _is_generator(hook):
-        raise InvalidInput(f"{hook!r} cannot run at the start", "decorate a function or a coroutine without `yield`")
+        raise InvalidInput(
+            f"{hook!r} cannot be used as a startup hook", "decorate a function or a coroutine without `yield`"
+        )
     starts.append(hook)
     return hook
 
@@ -33,7 +35,9 @@ def around_job(hook: Around) -> Around:
     receives the job's exception, and may raise another one. The first hook is the outermost.
     """
     if not _is_generator(hook):
-        raise InvalidInput(f"{hook!r} is no generator", "write `yield` where the job runs, without @contextmanager")
+        raise InvalidInput(
+            f"{hook!r} is not a generator function", "put `yield` where the job should run, and omit @contextmanager"
+        )
     _arounds.append(hook)
     return hook
 

@@ -17,6 +17,7 @@ from urllib.parse import urlencode, urlsplit
 from ._lanes import Lanes
 from ._loops import running_loop, tell
 from ._marks import to_json
+from ._phrases import UNKNOWN_PARAMETER
 from ._system import IS_WINDOWS, need_unix
 from ._values import Json
 from .errors import AgentUnreachable, Busy, Error, InvalidInput, from_agent
@@ -102,7 +103,7 @@ class Connection:
     async def read_head(self) -> None:
         head = (await self.reader.readuntil(b"\r\n\r\n")).lower()
         if not head.startswith(b"http/1.1 "):
-            raise Error(f"the answer is not from a gossip agent: {head!r:.80}")
+            raise Error(f"the response is not from a gossip agent: {head!r:.80}")
         length = head.partition(b"\r\ncontent-length:")[2].partition(b"\r")[0]
         self.length = int(length) if length else None
         if b"\r\ngossip-phase: joining" in head:
@@ -115,7 +116,7 @@ class Connection:
             try:
                 error = from_agent(json.loads(body), status)
             except (ValueError, LookupError, TypeError, AttributeError):
-                error = Error(f"the answer is not from a gossip agent: status {status}, {body!r:.80}")
+                error = Error(f"the response is not from a gossip agent: status {status}, {body!r:.80}")
             raise error
 
     async def _chunks(self) -> AsyncIterator[bytes]:
@@ -160,7 +161,7 @@ class PreparedCall:
             await self._connection.read_head()
             await self._connection.body()
         except (OSError, EOFError) as error:
-            raise Interrupted("the connection to the agent broke") from error
+            raise Interrupted("the connection to the agent was lost") from error
 
 
 class Client:
@@ -231,7 +232,7 @@ class Client:
             # asyncio reports a successful connection when the listen backlog is full.
             if transport.get_extra_info("peername") is None:
                 transport.abort()
-                raise BlockingIOError(errno.EAGAIN, "too many connections wait to be accepted")
+                raise BlockingIOError(errno.EAGAIN, "too many connections are waiting to be accepted")
         return Connection(reader, asyncio.StreamWriter(transport, protocol, reader, self.loop))
 
     def encode(self, route: str, fields: Json) -> bytes:
@@ -270,8 +271,8 @@ class Client:
                 self._warn_of_refusal(route, error, started)
             except (OSError, EOFError) as error:
                 if is_answered or (connection and not route.startswith("GET")):
-                    message = f"the connection to the agent broke during {route}"
-                    raise Interrupted(message, "it may have taken effect") from error
+                    message = f"the connection to the agent was lost during {route}"
+                    raise Interrupted(message, "the request may have taken effect") from error
                 if time.monotonic() >= started + self.patience:
                     raise self._unreachable(error) from None
             finally:
@@ -283,17 +284,17 @@ class Client:
         now = time.monotonic()
         if now >= max(since + _REFUSED_SECONDS, self._next_warning):
             self._next_warning = now + _WARNING_SECONDS
-            log.warning("the agent refuses %s, which is repeated: %s", route, error)
+            log.warning("the agent keeps rejecting %s; retrying: %s", route, error)
 
     def _unreachable(self, error: OSError | EOFError) -> AgentUnreachable:
         if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
-            hint = "close files or streams of this process, or raise its limit by `ulimit -n`"
+            hint = "close some of this process's files or streams, or raise its limit with `ulimit -n`"
             return AgentUnreachable(f"cannot open a connection to {self.address}: {error}", hint)
         if isinstance(
             error, EOFError | BlockingIOError | BrokenPipeError | ConnectionResetError | ConnectionAbortedError
         ):
             hint = "it may have too many clients: see `gossip status` and its log"
-            return AgentUnreachable(f"the agent at {self.address} turns connections away: {error}", hint)
+            return AgentUnreachable(f"the agent at {self.address} is rejecting connections: {error}", hint)
         hint = "start one with `gossip agent`, or use Mesh.join()"
         return AgentUnreachable(f"no agent answers at {self.address}: {error}", hint)
 
@@ -355,7 +356,7 @@ class Client:
                     try:
                         lines = await stack.enter_async_context(self.stream(route, **fields, **(optional or {})))
                     except InvalidInput as error:
-                        if not any(error.message == f"unknown parameter `{name}`" for name in optional or ()):
+                        if not any(error.message == f"{UNKNOWN_PARAMETER} `{name}`" for name in optional or ()):
                             raise
                         lines = await stack.enter_async_context(self.stream(route, **fields))
                     async for line in lines:

@@ -209,7 +209,7 @@ class Inbox(Source[T]):
                     if not (has_rival and self._has_begun):
                         self._end = self._end or error
                     elif not has_warned:
-                        log.warning("another client is reading the inbox, so this reader waits for it")
+                        log.warning("another client is reading the inbox; waiting for it to finish")
                         has_warned = True
         finally:
             if self._task is asyncio.current_task(self._client.loop):

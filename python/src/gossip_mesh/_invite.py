@@ -79,7 +79,7 @@ def kept_invite(options: dict[str, str]) -> Path | None:
 def found(binary: str, options: dict[str, str]) -> str:
     """Returns an invite whose contact is this machine, and sets the port of `bind`. A data directory keeps it."""
     if os.environ.get("GOSSIP_INVITE") == "":
-        log.warning("GOSSIP_INVITE is set but empty, so this member has a cluster of its own")
+        log.warning("GOSSIP_INVITE is set but empty, so this member forms its own cluster")
     kept = kept_invite(options)
     if kept and kept.exists():
         return kept.read_text()

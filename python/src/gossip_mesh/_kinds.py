@@ -26,7 +26,7 @@ _LOSSES: ContextVar[list[str]] = ContextVar("gossip_losses")
 # Takes a result of `loads`, and raises InvalidInput if that does not fit.
 Reader = Callable[[Any], Any]
 
-_KINDS = "kinds are the types of JSON, bytes, dates, UUID, Decimal, enums, dataclasses, models, containers and unions"
+_KINDS = "use a JSON type, bytes, a date, UUID, Decimal, an enum, a dataclass, a model, a container or a union"
 _READ_SCALAR: dict[int, Reader] = {scalar.mark: scalar.read for scalar in SCALARS.values()}
 _COLLECTION_OF: dict[int, type] = {mark: kind for kind, mark in COLLECTIONS.items()}
 _PLAIN_MODULES = ("builtins", "collections", "collections.abc", "numbers", "typing")
@@ -38,7 +38,10 @@ def reader(kind: object) -> Reader:
     if kind is None:
         return restore
     if isinstance(kind, str | int | float | tuple | list | dict):
-        raise InvalidInput(f"{kind!r:.80} is no type", "for several arguments, pass call(skill, first, second)")
+        raise InvalidInput(
+            f"{kind!r:.80} is no type that can be used as a kind",
+            "to pass several arguments, use call(skill, first, second)",
+        )
     try:
         return _cached_reader(kind)
     except TypeError:
@@ -70,8 +73,8 @@ def restore(node: Any) -> Any:
         return _construct("value", _READ_SCALAR[node.mark], node.value)
     if node.mark in _COLLECTION_OF:
         return _construct("value", _COLLECTION_OF[node.mark], restore(node.value))
-    hint = "name its class as the kind, or in the annotation of the parameter; the kind dict gives its fields"
-    raise InvalidInput(f"an object was sent, and its class is not known here: {_plain(node)!r:.80}", hint)
+    hint = "pass its class as the kind or annotate the parameter with it; use kind=dict to get its fields"
+    raise InvalidInput(f"received an object of an unknown class: {_plain(node)!r:.80}", hint)
 
 
 def _plain(node: Any) -> Any:
@@ -256,8 +259,8 @@ def _read_union(kind: object, choices: list[Reader], node: Any) -> Any:
         fitting = [it for it in fitting if not (it.losses and fits_subclass(type(it.value), _plain(node)))] or fitting
     chosen = fitting[0]
     if any(it.value != chosen.value for it in fitting[1:]):
-        hint = "give each class a field that tells it from the others, such as a Literal"
-        raise InvalidInput(f"{_plain(node)!r:.80} fits several types of {kind}", hint)
+        hint = "give each class a field that distinguishes it from the others, such as a Literal"
+        raise InvalidInput(f"{_plain(node)!r:.80} matches several types in {kind}", hint)
 
     for warning in chosen.losses:
         _report_loss(warning)
@@ -287,7 +290,7 @@ def _read_key(read: Reader, name: str, mark: int | None) -> Any:
     if mark == Mark.JSON_KEY:
         return read(_construct("key", json.loads, name))
     if mark == Mark.OTHER_KEY and read is restore:
-        raise InvalidInput(f"the key {name!r} was no text", "name the type of the keys, as in dict[date, int]")
+        raise InvalidInput(f"the key {name!r} was not a string", "specify the key type, as in dict[date, int]")
     try:
         return read(name)
     except InvalidInput:
@@ -311,7 +314,7 @@ def _read_entries(kind: type, read_key: Reader, read_value: Reader, node: Any) -
 def _read_typed_dict(kind: type, fields: dict[str, Reader], required: set[str], node: Any) -> dict[str, Any]:
     entries = _entries(kind, node)
     if missing := required - entries.keys():
-        raise InvalidInput(f"{_name(kind)} lacks the key {min(missing)!r}")
+        raise InvalidInput(f"{_name(kind)} is missing the key {min(missing)!r}")
     return {name: read_named(name, fields.get(name, restore), value) for name, value in entries.items()}
 
 

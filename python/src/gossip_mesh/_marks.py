@@ -59,7 +59,7 @@ class Scalar(NamedTuple):
 
 def _seconds(span: timedelta) -> float:
     if timedelta(seconds=span.total_seconds()) != span:
-        raise ValueError(f"{span!r} has too many digits")
+        raise ValueError(f"{span!r} cannot be encoded without losing precision")
     return span.total_seconds()
 
 
@@ -157,7 +157,7 @@ def _write_entries(entries: Mapping[Any, object]) -> str:
             name = plain if isinstance(plain, str) else to_json(plain)
             text = _marked(Mark.OTHER_KEY, _write(value))
         if name in written:
-            raise ValueError(f"two keys of a dict are both written as {name!r}")
+            raise ValueError(f"two keys of a dict are both serialised as {name!r}")
         written[name] = text
 
     unset = entries.unset if isinstance(entries, Fields) else ()
@@ -181,4 +181,4 @@ def _content(value: Any) -> object:
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if hasattr(type(value), "tolist") and isinstance(items := value.tolist(), list):
         return items
-    raise TypeError(f"{type(value).__name__} has no form in JSON")
+    raise TypeError(f"{type(value).__name__} is not JSON serialisable")

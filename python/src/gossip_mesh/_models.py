@@ -46,7 +46,7 @@ def model_content(model: Any) -> object:
     # A model with its own serializer decides by itself which fields count as set.
     if equal_forms:
         return equal_forms[0]
-    raise ValueError(f"this {type(model).__name__} is not the same when it is read from its JSON")
+    raise ValueError(f"this {type(model).__name__} is not the same after a round trip through JSON")
 
 
 def restore_unset(value: object, node: object) -> None:

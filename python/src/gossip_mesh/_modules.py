@@ -35,7 +35,7 @@ class Modules:
         # Any other module may be there to set up the next one.
         last = self._modules[-1]
         if not jobs or not (_jobs_in(last) or _hooks.has_hooks(last)):
-            hint = "decorate functions with @gossip_mesh.worker; name a set-up module before the modules with jobs"
+            hint = "decorate functions with @gossip_mesh.worker; list setup modules before the modules that define jobs"
             raise InvalidInput(f"{last.__name__} declares no worker", hint)
         return _select(jobs, skills) if skills else jobs
 
@@ -50,7 +50,7 @@ def _import(name: str) -> ModuleType:
     except ModuleNotFoundError as error:
         if not f"{name}.".startswith(f"{error.name}."):
             raise
-        hint = "name it as in `import`, without .py, and start the command in its folder or set PYTHONPATH"
+        hint = "use its import name, without .py, and run the command in its directory or set PYTHONPATH"
         raise InvalidInput(f"there is no module {name}", hint) from None
 
 

@@ -153,7 +153,7 @@ class Pool:
                     # A caller may clear the frames of the traceback, as unittest does. That would end this coroutine.
                     self._dismiss(new[0], error.with_traceback(None))
                 else:
-                    log.warning("the agent has refused a change of the slots: %s", error)
+                    log.warning("the agent rejected a change to the number of slots: %s", error)
                     return
 
     async def _send_workers(self, pool_id: str, new: "list[Worker]") -> None:

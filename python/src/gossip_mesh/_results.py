@@ -91,7 +91,7 @@ class Results:
                 if isinstance(error, InvalidInput) and _move_to_parts(ends[0]):
                     continue
                 if not has_warned:
-                    log.warning("the agent has not taken %d results yet: %s", len(ends), error)
+                    log.warning("the agent has not accepted %d results yet: %s", len(ends), error)
                     has_warned = True
                 if not (isinstance(error, InvalidInput) and _simplify(ends, error)):
                     await asyncio.sleep(RETRY_SECONDS)
@@ -150,7 +150,7 @@ def _move_to_parts(end: _End) -> bool:
 
 
 def _refusal(error: Error) -> Json:
-    return {"error": f"the agent has refused the result: {error}"}
+    return {"error": f"the agent rejected the result: {error}"}
 
 
 def _simplify(ends: list[_End], error: Error) -> bool:

@@ -72,10 +72,10 @@ class Retirement:
 
     def _is_worn(self, workers: list[Worker]) -> bool:
         if hung := [it.function.signature.name for it in workers if it.hung_seconds >= self._hung_after]:
-            log.error("%s does not return after its task was stopped, so this process is replaced", hung[0])
+            log.error("%s did not return after its task was stopped; replacing this process", hung[0])
             return True
         if self._sources and (path := self._sources.changed_file()):
-            log.info("%s has changed, so this process is replaced", path)
+            log.info("%s has changed; replacing this process", path)
             return True
         return False
 

@@ -68,7 +68,9 @@ def current_task() -> CurrentTask:
     """Returns the task that the calling worker is running."""
     if task := CURRENT.get():
         return task
-    hint = "call current_task() in the function of a worker, and pass it to other threads; tests have testing.fake_task"
+    hint = (
+        "call current_task() in a worker function and pass the result to other threads; in tests, use testing.fake_task"
+    )
     raise Error("no task runs here", hint)
 
 
@@ -107,7 +109,7 @@ def _describe(error: BaseException) -> str:
     try:
         text = str(error)
     except Exception:  # noqa: BLE001
-        text = "its text cannot be shown"
+        text = "its message cannot be displayed"
     return f"{type(error).__name__}: {text:.1000}\n\n{trace}"
 
 

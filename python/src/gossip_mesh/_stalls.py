@@ -53,7 +53,7 @@ class Stalls:
         now = asyncio.get_running_loop().time()
         if now - self._refusal_logged >= 60:
             self._refusal_logged = now
-            log.warning("a task for %s waits for room in the agent: %s", ticket.fields["can"], error)
+            log.warning("a task for %s is waiting for the agent to have capacity: %s", ticket.fields["can"], error)
 
     async def _check_all(self) -> None:
         while self._awaited and not self._client.is_closed:
@@ -70,6 +70,17 @@ class Stalls:
         with contextlib.suppress(Error):
             task = await self._client.call("GET /v1/tasks/show", task=ticket.id)
             if task["state"] == "waiting" and task.get("why") and not _PAUSE.search(task["why"]):
-                nested = "; a running task waits for it, and keeps its own slot" if self._awaited.get(ticket) else ""
+                nested = (
+                    "; a running task waits for it and keeps its own slot in the meantime"
+                    if self._awaited.get(ticket)
+                    else ""
+                )
                 seconds = task["state_ms"] // 1000
-                log.warning("task %s of %s has waited %d s: %s%s", ticket.id, task["can"], seconds, task["why"], nested)
+                log.warning(
+                    "task %s of %s has been waiting for %d s: %s%s",
+                    ticket.id,
+                    task["can"],
+                    seconds,
+                    task["why"],
+                    nested,
+                )

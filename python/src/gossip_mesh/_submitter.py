@@ -10,6 +10,7 @@ from ._direct import MAX_BYTES, Direct
 from ._http import Client, Interrupted, log
 from ._lanes import Lanes, within_file_limit
 from ._outcomes import Outcomes, Spawn
+from ._phrases import RESULT_IS_GONE
 from ._session import take_batch
 from ._stalls import Stalls
 from ._ticket import Ticket
@@ -277,9 +278,9 @@ class Submitter:
         has_restarted = f".{(await self.client.call('GET /v1/info'))['generation']}." not in ticket.id
         if ticket.may_run_twice and not ticket.is_cancelled and (has_restarted or ticket.is_awaited):
             await self._exchange([ticket], is_awaited=False, waits=False)
-        elif "its result is gone" in str(error):
-            ticket.end({"state": "lost", "result": f"the cluster has forgotten its result: {error}"})
+        elif RESULT_IS_GONE in str(error):
+            ticket.end({"state": "lost", "result": f"the cluster no longer has its result: {error}"})
         elif has_restarted:
-            ticket.end({"state": "lost", "result": "the agent has restarted, and does not know it"})
+            ticket.end({"state": "lost", "result": "the agent has restarted and has no record of the task"})
         else:
-            ticket.end({"state": "lost", "result": "the cluster has forgotten its result"})
+            ticket.end({"state": "lost", "result": "the cluster no longer has its result"})

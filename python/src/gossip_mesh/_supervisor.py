@@ -129,17 +129,21 @@ class Succession:
 
             ending = child.ended.result()
             if not has_worked:
-                raise Error(f"a process {ending} before its workers were ready", "its own message is above")
+                raise Error(f"a process {ending} before its workers were ready", "see its error message above")
             pause = min(max(2 * pause, 0.1), _STABLE_SECONDS) if loop.time() - started < _STABLE_SECONDS else 0
-            log.warning("process %d %s: starting another one in %g s", child.pid, ending, pause)
+            log.warning("process %d %s: starting a replacement in %g s", child.pid, ending, pause)
             await asyncio.sleep(pause)
 
     async def _retire(self, child: Child) -> None:
         """Waits for room for a successor. Meanwhile the process works with the slots that it has left."""
         if len(living := self._living()) > MAX_RETIRED:
-            log.warning("process %d waits for a successor: %d earlier ones still run jobs", child.pid, MAX_RETIRED)
+            log.warning(
+                "process %d waits for a successor to start: %d older processes are still running jobs",
+                child.pid,
+                MAX_RETIRED,
+            )
             await asyncio.wait([it.ended for it in living], return_when=asyncio.FIRST_COMPLETED)
-        log.info("process %d ends after its running jobs: starting its successor", child.pid)
+        log.info("process %d will exit when its running jobs finish: starting its successor", child.pid)
         child.retire()
 
     async def _stop(self) -> None:
@@ -153,7 +157,7 @@ class Succession:
         try:
             await asyncio.wait(ends, timeout=self._grace + EXIT_SECONDS)
             for child in self._living():
-                log.warning("process %d has not ended in time, and is killed", child.pid)
+                log.warning("process %d did not exit in time: killing it", child.pid)
         finally:
             for child in self._living():
                 child.kill()

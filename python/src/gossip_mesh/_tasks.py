@@ -42,15 +42,15 @@ class Tasks(Workers):
     def _target(self, skill: Skill) -> Target:
         target = skill.target if isinstance(skill, Call) else Target.of(skill)
         if target.function and has_state(target.function) and not self._offers(target.function):
-            hint = "a worker would run its own: pass the skill's name for that, or the state as an argument"
-            raise InvalidInput(f"{target.function!r} has a state of its own, which is never sent", hint)
+            hint = "a worker would use its own state: pass the skill name to allow that, or the state as an argument"
+            raise InvalidInput(f"{target.function!r} has state of its own, which is not sent to workers", hint)
         return target
 
     def _prepare(self, skill: Skill, value: object, kind: object, options: TaskOptions) -> tuple[Ticket, object]:
         """Converts the input, and checks the kind of the result before any work is done. Any thread may call it."""
         target = self._target(skill)
         if isinstance(skill, Call) and not (isinstance(value, str) and not value):
-            raise InvalidInput("a call has its arguments already", "pass the kind as kind=…")
+            raise InvalidInput("the call already has its arguments", "pass the kind as kind=…")
         data = skill.data if isinstance(skill, Call) else encode_arguments((value,), {})
         kind = target.result_kind if kind is None else kind
         reader(kind)
@@ -111,7 +111,7 @@ class Tasks(Workers):
     def task(self, id: str, kind: Kind = None) -> Task[Any]:
         """Returns a handle to a task submitted by any member. No request is made until the handle is used."""
         if not isinstance(id, str) or not id:
-            raise InvalidInput(f"{id!r:.80} is no id of a task", "to declare a function, write @gossip_mesh.worker")
+            raise InvalidInput(f"{id!r:.80} is not a task id", "to declare a function, write @gossip_mesh.worker")
         reader(kind)
         return Task(Ticket(b"", {}, id), self._submitter, kind)
 
@@ -261,7 +261,7 @@ class Tasks(Workers):
 
     def _batch(self, skill: Skill, kind: object, return_exceptions: bool, options: TaskOptions) -> Batch:
         if isinstance(skill, Call):
-            raise InvalidInput("a call has its arguments already", "pass the function or the skill")
+            raise InvalidInput("the call already has its arguments", "pass the function or the skill")
         check_options(options, are_shared=True)
         target = self._target(skill)
         kind = target.result_kind if kind is None else kind
@@ -308,7 +308,7 @@ class Tasks(Workers):
                 seen += len(piece)
                 yield piece, False
             if not ticket.result().startswith(ticket.output):
-                message = f"task {ticket.id} ran again, and its result differs from the parts so far"
+                message = f"task {ticket.id} ran again, and its result differs from the parts already received"
                 raise TaskFailed(message, ticket.id, "done", ticket.worker)
             yield ticket.result()[seen:], True
         finally:

@@ -38,7 +38,7 @@ class Tolerance:
     def warn(self, misfit: str) -> None:
         if not self._has_warned:
             self._has_warned = True
-            log.warning("an annotation of %s does not fit, and the value is passed on anyway: %s", self._name, misfit)
+            log.warning("a value does not match an annotation of %s, but is passed on anyway: %s", self._name, misfit)
 
     def usable_kind(self, kind: object) -> object:
         """Replaces a kind of which no value can be made by its outer type, or by None."""

@@ -56,7 +56,7 @@ def _encode_json(value: object) -> bytes:
 
 
 def _unsendable(error: Exception) -> InvalidInput:
-    hint = "values are bytes, text or JSON, and also dates, UUID, Decimal, enums, sets, dataclasses and models"
+    hint = "use bytes, text or JSON; dates, UUID, Decimal, enums, sets, dataclasses and models are also supported"
     return InvalidInput(f"cannot send the value: {error}", hint)
 
 
@@ -147,5 +147,5 @@ def millis(seconds: float | timedelta | None) -> int | None:
     if isinstance(seconds, timedelta):
         seconds = seconds.total_seconds()
     if not isinstance(seconds, int | float) and not hasattr(seconds, "__float__") or not math.isfinite(seconds):
-        raise InvalidInput(f"{seconds!r} is no time", "times are numbers of seconds")
+        raise InvalidInput(f"{seconds!r} is not a valid time value", "pass a number of seconds")
     return max(1, round(seconds * 1000))

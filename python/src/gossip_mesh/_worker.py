@@ -183,9 +183,9 @@ class Worker:
     async def _withhold_slot(self, run: Run) -> None:
         await asyncio.sleep(_STOP_SECONDS)
         if run in self._stopped and self.is_seated.is_set():
-            cause = "a call blocks the event loop" if run.awaits_loop else "its function runs on"
+            cause = "a call is blocking the event loop" if run.awaits_loop else "its function is still running"
             name = self.function.signature.name
-            log.warning("task %s of %s was stopped, but %s: its slot stays taken", run.task.id, name, cause)
+            log.warning("task %s of %s was stopped, but %s: its slot remains occupied", run.task.id, name, cause)
             self._shared.start_queued()
             await self._pool.offer(self)
             spawn(self._offer_when_unblocked(run))

@@ -41,14 +41,14 @@ class Workers(Session):
         replaces the old one.
         """
         if callable(skill):
-            raise InvalidInput("a worker needs the name of its skill", 'write @mesh.worker("NAME")')
+            raise InvalidInput("a worker requires a skill name", 'write @mesh.worker("NAME")')
 
         def register(function: F) -> F:
             self.api.check_open()
             new = Worker(self._pool, Function(function, self.api), skill_names(skill), slots, max_load)
             for old in self._workers:
                 if not old.is_retired and old.is_replaced_by(new):
-                    log.warning("a new function replaces the worker for %s", ",".join(old.skills))
+                    log.warning("replacing the worker for %s with a new function", ",".join(old.skills))
                     # Tasks that are on their way to the old worker get the new function too.
                     old.function = new.function
                     old.is_retired = True
@@ -70,7 +70,7 @@ class Workers(Session):
         for function, it in declared.items():
             if (first := owners.setdefault(frozenset(it.skills), function)) is not function:
                 names = [f"{each.__module__}.{each.__name__}" for each in (first, function)]
-                hint = 'give one of them another skill: @gossip_mesh.worker("NAME")'
+                hint = 'give one of them a different skill: @gossip_mesh.worker("NAME")'
                 raise InvalidInput(f"{' and '.join(names)} both declare the skill {','.join(it.skills)}", hint)
         for function, it in declared.items():
             self.worker(it.skills, slots=it.slots, max_load=it.max_load)(function)

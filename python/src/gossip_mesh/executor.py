@@ -15,6 +15,7 @@ from ._calls import Target, TaskOptions, declaration_of
 from ._http import Client, log
 from ._kinds import reader
 from ._loops import running_loop, service_loop, spawn, start_service, tell
+from ._phrases import NO_LIVE_MEMBER
 from ._signature import definition, encode_arguments
 from ._submitter import Submitter
 from ._ticket import Ticket
@@ -168,7 +169,7 @@ class Executor(concurrent.futures.Executor):
             try:
                 call.settle()
             except BaseException:  # noqa: BLE001
-                log.exception("a callback of a future has failed")
+                log.exception("a future's callback raised an exception")
             with self._lock:
                 self._open.discard(call)
                 if not self._open:
@@ -212,7 +213,7 @@ class Executor(concurrent.futures.Executor):
             for ticket in oldest.values():
                 await ticket.until(lambda: ticket.id)  # noqa: B023
                 task = await self._submitter.client.call("GET /v1/tasks/show", task=ticket.id)
-                if not (task.get("why") or "").startswith("no live member"):
+                if not (task.get("why") or "").startswith(NO_LIVE_MEMBER):
                     return True
         return False
 
@@ -221,5 +222,5 @@ def _refuse_deadlock(calls: Iterable[_Call]) -> None:
     if (loop := running_loop()) and (stuck := skills_run_by(loop) & {it.ticket.fields["can"] for it in calls}):
         raise RuntimeError(
             f"waiting for the executor would block the event loop that runs the worker for {min(stuck)}: "
-            "await the futures by asyncio.wrap_future first, or use the executor in a thread"
+            "await the futures with asyncio.wrap_future first, or use the executor in a thread"
         )
