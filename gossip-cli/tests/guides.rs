@@ -153,8 +153,16 @@ fn headings_and_html_anchors_are_link_targets() {
 
 #[test]
 fn each_link_leads_to_a_file_and_a_heading() {
+    let other_pages = [
+        "ARCHITECTURE.md",
+        "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "benches/README.md",
+        "gossip-cli/tests/mixed_versions/differential/README.md",
+    ];
+
     let mut broken = Vec::new();
-    for page in pages().into_iter().chain(["ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(String::from)) {
+    for page in pages().into_iter().chain(other_pages.map(String::from)) {
         let path = root().join(&page);
         let text = fs::read_to_string(&path).unwrap();
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());

@@ -5,14 +5,16 @@
 
 use std::fs;
 
-const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
+const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+const GUARANTEES: &str = "docs/guarantees.md";
+const DIFFERENCES: &str = "gossip-cli/tests/mixed_versions/differential/README.md";
 
 #[derive(Debug, PartialEq)]
 enum Verdict {
     Passed,
     /// The table has no row for the count.
     Unlisted,
-    /// The count is higher than in the last release, and the manual does not accept that.
+    /// The count is higher than in the last release, and that is not an accepted difference.
     Worse,
     /// The table's current figure no longer describes the code.
     Outdated,
@@ -36,11 +38,11 @@ fn number(cell: &str) -> Option<u64> {
     cell.replace(' ', "").parse().ok()
 }
 
-/// Takes the pages `guarantees.md` and `compatibility.md`.
-fn judge(guarantees: &str, compatibility: &str, name: &str, count: u64) -> Verdict {
+/// Takes the text of the pages [`GUARANTEES`] and [`DIFFERENCES`].
+fn judge(guarantees: &str, differences: &str, name: &str, count: u64) -> Verdict {
     let figures = row(guarantees, name).and_then(|cells| Some((number(cells.get(1)?)?, number(cells.get(2)?)?)));
     let Some((released, current)) = figures else { return Verdict::Unlisted };
-    let accepted = row(compatibility, name).and_then(|cells| number(cells.get(1)?));
+    let accepted = row(differences, name).and_then(|cells| number(cells.get(1)?));
     let limit = released.max(accepted.unwrap_or(0));
 
     if count > limit + noise(limit) {
@@ -54,13 +56,13 @@ fn judge(guarantees: &str, compatibility: &str, name: &str, count: u64) -> Verdi
 
 /// Prints the counts, and fails if one has risen since the last release or differs from the published figure.
 pub(crate) fn check(counts: &[(&str, u64)]) {
-    let read = |page: &str| fs::read_to_string(format!("{DOCS}/{page}")).unwrap();
-    let guarantees = read("guarantees.md");
-    let compatibility = read("compatibility.md");
+    let read = |page: &str| fs::read_to_string(format!("{REPOSITORY}/{page}")).unwrap();
+    let guarantees = read(GUARANTEES);
+    let differences = read(DIFFERENCES);
 
     let mut failures = Vec::new();
     for &(name, count) in counts {
-        let verdict = judge(&guarantees, &compatibility, name, count);
+        let verdict = judge(&guarantees, &differences, name, count);
         println!("{name:<44} {count:>8}  {verdict:?}");
         if verdict != Verdict::Passed {
             failures.push(format!("{name} = {count}: {verdict:?}"));
@@ -68,7 +70,7 @@ pub(crate) fn check(counts: &[(&str, u64)]) {
     }
     assert!(
         failures.is_empty(),
-        "{}\nUpdate the table in docs/guarantees.md. A rise also needs an accepted difference in docs/compatibility.md.",
+        "{}\nUpdate the table in {GUARANTEES}. A rise also needs an accepted difference in {DIFFERENCES}.",
         failures.join("\n")
     );
 }

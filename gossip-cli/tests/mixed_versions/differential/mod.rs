@@ -15,6 +15,9 @@ use outcome::{Outcomes, Verdict};
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
+/// The page that lists the accepted differences, relative to the repository.
+const ACCEPTED: &str = "gossip-cli/tests/mixed_versions/differential/README.md";
+
 /// A binary and the Python package of the same version.
 struct Version {
     name: String,
@@ -63,7 +66,7 @@ fn print_row(name: &str, old: &str, new: &str, verdict: &str) {
 fn no_outcome_is_worse_than_on_the_older_version() {
     let old = Version::from_env("GOSSIP_OLD").expect("GOSSIP_OLD names the older version");
     let new = Version::from_env("GOSSIP_NEW").unwrap_or_else(Version::current);
-    let manual = fs::read_to_string(Path::new(REPOSITORY).join("docs/compatibility.md")).unwrap();
+    let accepted = fs::read_to_string(Path::new(REPOSITORY).join(ACCEPTED)).unwrap();
     let workloads: [(&str, Workload<'_>); 14] = [
         ("commands", &programs::commands),
         ("python", &|version| programs::python(version, "basics")),
@@ -95,7 +98,7 @@ fn no_outcome_is_worse_than_on_the_older_version() {
         assert!(!before.is_empty() && before.keys().eq(after.keys()), "{workload}: {before:?} and {after:?}");
         for ((name, before), after) in before.iter().zip(after.values()) {
             let name = format!("{workload}.{name}");
-            let verdict = Verdict::of(before, after, outcome::accepted_value(&manual, &name, &old.name));
+            let verdict = Verdict::of(before, after, outcome::accepted_value(&accepted, &name, &old.name));
             print_row(&name, &before.to_string(), &after.to_string(), &verdict.to_string());
             if matches!(verdict, Verdict::Worse(_)) {
                 failures.push(name);
@@ -104,7 +107,7 @@ fn no_outcome_is_worse_than_on_the_older_version() {
     }
     assert!(
         failures.is_empty(),
-        "failed: {}\nTo accept a difference, add a row to docs/compatibility.md: | `OUTCOME` | {} | `VALUE` | reason |",
+        "failed: {}\nTo accept a difference, add a row to {ACCEPTED}: | `OUTCOME` | {} | `VALUE` | reason |",
         failures.join(", "),
         old.name
     );

@@ -1,4 +1,4 @@
-//! Decides whether an outcome has become worse, and whether the manual accepts that.
+//! Decides whether an outcome has become worse, and whether `README.md` accepts that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,7 +21,7 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
-    /// If this is worse than `other`, returns the value that the manual would have to list.
+    /// If this is worse than `other`, returns the value that `README.md` would have to list.
     fn regression_from(&self, other: &Self) -> Option<String> {
         let is_worse = match (other, self) {
             (Self::Exact(old), Self::Exact(new)) => new != old,
@@ -93,8 +93,8 @@ impl fmt::Display for Verdict {
 }
 
 /// Finds the table row `| OUTCOME | RELEASE, ... | VALUE | REASON |`, and returns its value.
-pub(super) fn accepted_value<'a>(manual: &'a str, outcome: &str, release: &str) -> Option<&'a str> {
-    manual.lines().find_map(|line| {
+pub(super) fn accepted_value<'a>(page: &'a str, outcome: &str, release: &str) -> Option<&'a str> {
+    page.lines().find_map(|line| {
         let cells: Vec<_> = line.split('|').map(|cell| cell.trim().trim_matches('`')).collect();
         let ["", name, releases, value, _reason, ""] = cells[..] else { return None };
         (name == outcome && releases.split(", ").any(|listed| listed == release)).then_some(value)
@@ -103,9 +103,9 @@ pub(super) fn accepted_value<'a>(manual: &'a str, outcome: &str, release: &str) 
 
 #[test]
 fn a_listed_difference_covers_only_its_outcome_release_and_value() {
-    let manual = "| `jobs.done` | 0.1.3, 0.1.4 | `6` | A reason. |";
+    let page = "| `jobs.done` | 0.1.3, 0.1.4 | `6` | A reason. |";
     let verdict = |name, release, count| {
-        Verdict::of(&Outcome::Count(8), &Outcome::Count(count), accepted_value(manual, name, release))
+        Verdict::of(&Outcome::Count(8), &Outcome::Count(count), accepted_value(page, name, release))
     };
     assert_eq!(verdict("jobs.done", "0.1.4", 6), Verdict::Accepted);
     assert_eq!(verdict("jobs.done", "0.1.4", 7), Verdict::Accepted);
