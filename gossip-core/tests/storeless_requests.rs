@@ -108,6 +108,20 @@ fn a_publisher_does_not_wait_for_members_without_broadcast() {
     assert!(mixed >= alone * 3 / 4, "{mixed} messages instead of {alone}");
 }
 
+/// Programs retry after `InboxFull`, so that error would make them wait for a member that never reads the message.
+#[test]
+#[cfg(feature = "direct")]
+fn a_direct_message_to_a_minimal_member_fails_with_no_answer() {
+    let mut cluster = mixed_cluster(1, 1);
+    let sent = cluster.with(1, |node, now| node.send_to(now, id(2), 0, b"hello")).unwrap();
+    cluster.run(2);
+    let result = cluster.events[&1].iter().find_map(|event| match event {
+        Event::Sent { id, result } if *id == sent => Some(*result),
+        _ => None,
+    });
+    assert_eq!(result, Some(Err(gossip_core::direct::Undelivered::NoAnswer)));
+}
+
 #[test]
 fn deleted_counters_are_purged() {
     let mut cluster = mixed_cluster(2, 4);

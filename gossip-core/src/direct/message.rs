@@ -47,7 +47,7 @@ pub enum Undelivered {
     Left,
     /// The generation of the receiver or of this node changed after the message was sent.
     Restarted,
-    /// The receiver did not respond within `direct.timeout`.
+    /// The receiver did not respond within `direct.timeout`, or has announced that it accepts no direct messages.
     NoAnswer,
     /// The receiver rejected the last attempt because its inbox is full or has no reader.
     InboxFull,

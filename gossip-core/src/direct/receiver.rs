@@ -118,7 +118,7 @@ impl Receiver {
         let row = cx.table.row(index);
         match row.status {
             _ if row.member != self.to || self.from != cx.me.generation => Err(Undelivered::Restarted),
-            Status::Alive | Status::Suspect if !row.has_direct() => Err(Undelivered::InboxFull),
+            Status::Alive | Status::Suspect if !row.has_direct() => Err(Undelivered::NoAnswer),
             Status::Alive | Status::Suspect => Ok(index),
             Status::Down => Err(Undelivered::Down),
             Status::Left => Err(Undelivered::Left),
