@@ -15,5 +15,8 @@ RESULT_IS_GONE: Final[str] = "its result is gone"
 LEFT_OR_STOPPED: Final[str] = "has left or was stopped"
 """Appears in the error for a request that arrives after the agent's node has shut down."""
 
+INBOX_IN_USE: Final[str] = "reads the inbox already"
+"""Appears in the error for a second reader of the inbox."""
+
 UNKNOWN_PARAMETER: Final[str] = "unknown parameter"
 """Starts the error for a parameter that the agent does not support. The parameter's name follows in backticks."""
