@@ -1,4 +1,5 @@
-//! A member of `gossip-mesh` and an agent are equals in one cluster. `system-tests/example_service.sh` shows it with real processes.
+//! A member of `gossip-mesh` and an agent are equals in one cluster. `system-tests/example_service.sh` shows it with
+//! real processes.
 
 use gossip_mesh::queries::Query;
 use gossip_mesh::{Config, Mesh};

@@ -10,6 +10,7 @@
 //!
 //! Protocols queue *intents*, which describe a packet to send, and encode them only when the driver polls. Membership
 //! has the highest priority, followed by direct messages, broadcast, the key-value store, and parts of large payloads.
+//! Under `max_bytes_per_second`, each of them is also guaranteed a share of the rate.
 //!
 //! Protocols share a [`Cx`] and do not call each other, except that the key-value store disseminates writes by
 //! broadcast.

@@ -46,9 +46,11 @@ pub struct Config {
     /// Rate limit for outgoing traffic on both lanes, in bytes per second averaged over one second. `0` means no limit.
     ///
     /// Probes, acks and suspicions have the highest priority, followed by membership updates, member table digests and
-    /// the other protocols. While less than half of one second's allowance remains, only packets of the highest
-    /// priority are sent. A full queue drops its lowest-priority packets first. [`crate::Stats::pauses`] counts the
-    /// delays, and [`crate::Stats::dropped_intents`] the drops.
+    /// the other protocols. About half of one second's allowance is reserved for packets of the highest priority. A
+    /// full queue drops its lowest-priority packets first. [`crate::Stats::pauses`] counts the delays, and
+    /// [`crate::Stats::dropped_intents`] the drops.
+    ///
+    /// Each protocol is also guaranteed a share of the rate, so a busy protocol cannot starve those of lower priority.
     pub max_bytes_per_second: u64,
     /// Maximum number of events of each kind queued for [`crate::Node::poll_event`], at least 16. The kinds are member
     /// changes, key changes, broadcast messages, direct messages, message outcomes, and everything else. At the limit,

@@ -138,7 +138,8 @@ fn lag_of_others<P: Peer>(node: &Node<P>, now: Instant) -> Option<Problem> {
     lags.sort_by_key(|(id, lag)| (Reverse(lag.time), *id));
     let longest = lags.first()?.1.time;
     let ids: Vec<NodeId> = lags.iter().map(|(id, _)| *id).collect();
-    let (who, first) = (count(ids.len(), "live member is missing", "live members are missing"), names(node, &ids[..1]));
+    let who = count(ids.len(), "live member is missing", "live members are missing");
+    let first = names(node, &ids[..1]);
     Some(
         Problem::warning(
             Kind::OthersLagging,
