@@ -129,10 +129,14 @@ fn all_members_soon_compute_the_same() {
 /// Each writer takes more than 16 bytes, so the causal context does not fit into one packet.
 #[test]
 fn members_that_are_replaced_in_a_large_cluster_do_not_hold_up_the_answer() {
-    for seed in 1..=crate::size(1, 4) {
-        let time = replaced(crate::sized(100, 250), 6, Duration::from_millis(1200), true, seed);
-        assert!(time <= Duration::from_secs(4), "seed {seed}: {time:?}");
-    }
+    let run = |seed| replaced(crate::sized(100, 250), 6, Duration::from_millis(1200), true, seed);
+    let mut times: Vec<Duration> = (1..=crate::size(1, 4)).map(run).collect();
+    times.sort();
+
+    // Packet loss gives the time a long tail. As in the scenarios, the worst seed may take twice the median's bound.
+    let bound = Duration::from_secs(3);
+    assert!(times[times.len() / 2] <= bound, "the median is too high: {times:?}");
+    assert!(times.iter().all(|time| *time <= 2 * bound), "{times:?}");
 }
 
 #[test]
