@@ -91,9 +91,10 @@ impl Session {
         while !lines.is_empty() || self.to.flush().await {
             tokio::select! {
                 Some(queued) = lines.recv() => {
+                    let (line, result) = &queued;
+                    self.to.write(line, result.as_deref().map(|result| ("result", result))).await;
+                    // The line occupies memory until it has been written, so it counts until then.
                     self.source.backlog.remove(output_len(&queued));
-                    let (line, result) = queued;
-                    self.to.write(&line, result.as_deref().map(|result| ("result", result))).await;
                 }
                 Some(update) = updates.recv() => {
                     update.remove.iter().for_each(|task| self.remove(task));
