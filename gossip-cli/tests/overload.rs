@@ -1,10 +1,12 @@
 //! An overloaded agent rejects blocking requests with a reason, but still serves the requests that unblock them.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::thread;
 
-use crate::support::client::{Client, request};
+use serde_json::{Value, json};
+
+use crate::support::client::{Client, call, request};
 use crate::support::{Agent, PATIENCE, Site, command};
 
 fn start_with_few_files(site: &Site) -> Agent {
@@ -106,4 +108,37 @@ fn a_worker_repeats_parts_and_results_whose_connections_fail() {
     worker.kill().unwrap();
     worker.wait().unwrap();
     assert_eq!(ended.ok().stdout.trim(), "x");
+}
+
+/// Opens a stream, and returns its events. HTTP/1.0 has no chunks, so each event is one line.
+fn events(site: &Site, target: &str, body: &Value) -> impl Iterator<Item = Value> + use<> {
+    let stream = send(site, &request("POST", target, &body.to_string()).replacen("HTTP/1.1", "HTTP/1.0", 1));
+    BufReader::new(stream).lines().filter_map(|line| serde_json::from_str(&line.unwrap()).ok())
+}
+
+#[test]
+fn a_paused_reader_of_results_gets_the_output_of_a_task_that_fails_meanwhile() {
+    const LEN: usize = 2_000_000;
+    let site = Site::new();
+    let _agent = site.start("a", &[]);
+    let post = |target, body: Value| call(&site.path("a.sock"), "POST", target, &body.to_string());
+    let mut orders = events(&site, "/v1/tasks/work", &json!({"can": ["job"], "slots": 1}));
+    post("/v1/tasks", json!({"can": "job", "data": "input", "retries": 0}));
+    let task = orders.find_map(|order| order.get("task").cloned()).unwrap();
+
+    let follow = || {
+        let mut results = events(&site, "/v1/tasks/results", &json!({"tasks": [task]}));
+        assert_eq!(results.next().unwrap()["event"], "start");
+        results.map_while(|event| event["part"]["data"].as_str().map(str::len)).scan(0, |received, len| {
+            *received += len;
+            Some(*received)
+        })
+    };
+    let paused = follow();
+    let mut active = follow();
+    post("/v1/tasks/part", json!({"task": task, "data": "x".repeat(LEN)}));
+    assert!(active.any(|received| received == LEN));
+
+    post("/v1/tasks/end", json!({"task": task, "error": "failed"}));
+    assert_eq!(paused.last(), Some(LEN));
 }

@@ -23,6 +23,7 @@ TASKS = "tasks"
 MESSAGES = "messages"
 BODIES = "each of the four kinds of request bodies"
 LISTS = "unread lists"
+OUTPUT = "unread output in streams of results"
 WAITING = "each waiting request"
 READING = "each client that reads slowly"
 
@@ -47,7 +48,12 @@ ROWS = [
     Row("showTask", "", downloads.task_result, {TASKS: 1, READING: MAX_CALLS}),
     Row("work", "", downloads.workers, _FOLLOWERS),
     Row("watchTask", "", downloads.output(lambda task: get(f"/v1/tasks/watch?task={task}&parts=true")), _FOLLOWERS),
-    Row("watchResults", "", downloads.output(lambda task: post("/v1/tasks/results", tasks=[task])), _FOLLOWERS),
+    Row(
+        "watchResults",
+        "",
+        downloads.output(lambda task: post("/v1/tasks/results", tasks=[task])),
+        {OUTPUT: 1, **_FOLLOWERS},
+    ),
     Row(
         "submitTasks",
         "output",

@@ -1,4 +1,4 @@
-//! The registry of open task result streams, and their shared task limit.
+//! The registry of open task result streams, and their shared limits.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,10 +8,15 @@ use tokio::sync::{Semaphore, mpsc};
 
 /// Maximum number of tasks in all streams together.
 pub(super) const MAX_AWAITED: usize = 1 << 17;
+/// Number of bytes of streamed output that all streams together may queue beyond their own limits. The task queue
+/// discards the output when the task ends, so a reader that pauses gets only what was queued by then.
+const MAX_OVERFLOW_BYTES: usize = 64 << 20;
 
 pub(super) struct ResultStreams {
     streams: Mutex<Streams>,
     pub(super) room: Arc<Semaphore>,
+    /// Has one permit for each byte of [`MAX_OVERFLOW_BYTES`].
+    pub(super) overflow: Arc<Semaphore>,
 }
 
 #[derive(Default)]
@@ -22,7 +27,11 @@ struct Streams {
 
 impl ResultStreams {
     pub(super) fn new() -> Self {
-        Self { streams: Mutex::default(), room: Arc::new(Semaphore::new(MAX_AWAITED)) }
+        Self {
+            streams: Mutex::default(),
+            room: Arc::new(Semaphore::new(MAX_AWAITED)),
+            overflow: Arc::new(Semaphore::new(MAX_OVERFLOW_BYTES)),
+        }
     }
 
     /// Returns the name of a new stream, which begins with `prefix`, and its updates.

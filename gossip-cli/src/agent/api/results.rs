@@ -9,7 +9,7 @@ use gossip_api::current::{UpdateResults, WatchResults};
 use gossip_mesh::Mesh;
 use gossip_mesh::tasks::{Queue, View};
 use gossip_tasks::TaskId;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
@@ -17,7 +17,7 @@ use super::error::ApiError;
 use super::http::backlog::Backlog;
 use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
-use super::parts::Cursor;
+use super::parts::{Cursor, MAX_PART};
 use super::result_streams::MAX_AWAITED;
 use super::state::State;
 use super::tasks::{REFRESH, not_found, unknown};
@@ -28,14 +28,27 @@ use crate::task;
 const MAX_ID_LEN: usize = 128;
 /// Maximum number of lines that are queued for one reader.
 const MAX_QUEUED: usize = 256;
-/// Number of queued bytes of streamed output at which a reader gets no more. Results do not count: they share their
-/// memory with the task queue, which could evict them if they had to wait.
+/// Number of queued bytes of streamed output at which a stream needs the shared overflow budget. Results do not count:
+/// they share their memory with the task queue, which could evict them if they had to wait.
 const MAX_QUEUED_OUTPUT_BYTES: usize = 256 << 10;
+/// Maximum length of the output in one line, which is that of a whole part in hexadecimal digits.
+const MAX_LINE_OUTPUT_BYTES: u32 = 2 * MAX_PART as u32;
 /// Minimum interval between one stream's repeated requests to other members.
 const QUESTION_GAP: Duration = Duration::from_millis(2);
 
-/// A line, and the result that belongs into it.
-type Line = (ResultEvent, Option<Arc<[u8]>>);
+/// A line that is waiting to be written.
+struct Line {
+    event: ResultEvent,
+    result: Option<Arc<[u8]>>,
+    /// The share of the overflow budget that the line's output occupies.
+    _overflow: Option<OwnedSemaphorePermit>,
+}
+
+impl From<ResultEvent> for Line {
+    fn from(event: ResultEvent) -> Self {
+        Self { event, result: None, _overflow: None }
+    }
+}
 
 /// Opens a stream.
 pub(super) fn watch(state: &State, request: WatchResults) -> Stream<ResultEvent> {
@@ -50,6 +63,7 @@ pub(super) fn watch(state: &State, request: WatchResults) -> Stream<ResultEvent>
             mesh: state.mesh.clone(),
             lines: line_sender,
             backlog: Backlog::new(MAX_QUEUED_OUTPUT_BYTES),
+            overflow: Arc::clone(&state.results.overflow),
             question_turn: Semaphore::new(1),
         }),
         followers: JoinSet::new(),
@@ -90,11 +104,10 @@ impl Session {
         let mut stopped = std::pin::pin!(mesh.stopped());
         while !lines.is_empty() || self.to.flush().await {
             tokio::select! {
-                Some(queued) = lines.recv() => {
-                    let (line, result) = &queued;
-                    self.to.write(line, result.as_deref().map(|result| ("result", result))).await;
+                Some(line) = lines.recv() => {
+                    self.to.write(&line.event, line.result.as_deref().map(|result| ("result", result))).await;
                     // The line occupies memory until it has been written, so it counts until then.
-                    self.source.backlog.remove(output_len(&queued));
+                    self.source.backlog.remove(output_len(&line.event));
                 }
                 Some(update) = updates.recv() => {
                     update.remove.iter().for_each(|task| self.remove(task));
@@ -139,7 +152,7 @@ impl Session {
         let follower = self.followers.spawn(async move {
             if let Err(error) = source.follow(&task, partial).await {
                 // The reader may have gone away.
-                _ = source.lines.send((refusal(task.clone(), error), None)).await;
+                _ = source.lines.send(refusal(task.clone(), error).into()).await;
             }
             drop(permit);
             task
@@ -154,10 +167,20 @@ struct Source {
     mesh: Mesh,
     lines: mpsc::Sender<Line>,
     backlog: Backlog,
+    overflow: Arc<Semaphore>,
     question_turn: Semaphore,
 }
 
 impl Source {
+    /// Waits until the stream may queue another part. Returns a permit if the part needs the overflow budget.
+    async fn reserve_output(&self) -> Option<OwnedSemaphorePermit> {
+        tokio::select! {
+            biased;
+            () = self.backlog.room() => None,
+            permit = Arc::clone(&self.overflow).acquire_many_owned(MAX_LINE_OUTPUT_BYTES) => permit.ok(),
+        }
+    }
+
     /// Queues the lines of one task, up to its end.
     async fn follow(&self, task: &str, partial: TaskId) -> Result<(), ApiError> {
         let queue = self.mesh.task_queue();
@@ -168,7 +191,7 @@ impl Source {
             let is_elsewhere = queue.fetch(id).await;
             // The lines are made only when there is room for them, so a slow reader holds few results in memory.
             let Ok(places) = self.lines.reserve_many(2).await else { return Ok(()) };
-            self.backlog.room().await;
+            let overflow = self.reserve_output().await;
             let news = queue.inspect(|view| {
                 let may_exist = view.tasks().get(id).is_some() || view.tasks().is_fetching(id);
                 may_exist.then(|| (cursor.read(view.tasks(), id), end_line(view, id, task)))
@@ -176,9 +199,13 @@ impl Source {
             let (part, end) = news.ok_or_else(|| not_found(&queue, id))?;
             let has_ended = end.is_some();
             let part = part.map(|part| filled!(ResultPart { task: task.into(), part: part.into() }));
-            let part = part.map(|part| (ResultEvent::Part(part), None));
+            let part = part.map(ResultEvent::Part);
+            let len = part.as_ref().map_or(0, output_len);
+            self.backlog.add(len);
+            // Keep only as much of the reservation as the part needs.
+            let overflow = overflow.and_then(|mut permit| permit.split(len));
+            let part = part.map(|event| Line { event, result: None, _overflow: overflow });
             for (place, line) in places.zip(part.into_iter().chain(end)) {
-                self.backlog.add(output_len(&line));
                 place.send(line);
             }
             if has_ended {
@@ -211,8 +238,8 @@ async fn locate(queue: &Queue, task: &str, partial: TaskId) -> Result<TaskId, Ap
     }
 }
 
-fn output_len((line, _): &Line) -> usize {
-    match line {
+fn output_len(event: &ResultEvent) -> usize {
+    match event {
         ResultEvent::Part(ResultPart { part, .. }) => {
             part.data.iter().chain(&part.data_hex).map(String::len).sum::<usize>()
         }
@@ -225,7 +252,8 @@ fn end_line(view: &View<'_>, id: TaskId, task: &str) -> Option<Line> {
     let gossip_tasks::State::Ended { by, result, .. } = &record.state else { return None };
     let state = crate::agent::tasks::state(record);
     let worker = name_of(&view.node.members(), *by);
-    Some((ResultEvent::Ended(filled!(ResultEnded { task: task.into(), state, worker })), Some(Arc::clone(result))))
+    let event = ResultEvent::Ended(filled!(ResultEnded { task: task.into(), state, worker }));
+    Some(Line { result: Some(Arc::clone(result)), ..event.into() })
 }
 
 fn refusal(task: String, error: ApiError) -> ResultEvent {
