@@ -120,7 +120,8 @@ fn events(site: &Site, target: &str, body: &Value) -> impl Iterator<Item = Value
 fn a_paused_reader_of_results_gets_the_output_of_a_task_that_fails_meanwhile() {
     const LEN: usize = 2_000_000;
     let site = Site::new();
-    let _agent = site.start("a", &[]);
+    // On one thread, the paused stream has been served by the time that the active one has received everything.
+    let _agent = Agent::spawn_by(&site, "a", &["env", "TOKIO_WORKER_THREADS=1"], &site.agent_args("a", &[]));
     let post = |target, body: Value| call(&site.path("a.sock"), "POST", target, &body.to_string());
     let mut orders = events(&site, "/v1/tasks/work", &json!({"can": ["job"], "slots": 1}));
     post("/v1/tasks", json!({"can": "job", "data": "input", "retries": 0}));
