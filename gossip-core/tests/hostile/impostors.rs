@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+#[cfg(feature = "reports")]
 use gossip_core::kv::Scope;
 use gossip_core::wire::broadcast::{Class, Message};
 use gossip_core::wire::kv::{Entry, Previous, State};
