@@ -126,6 +126,7 @@ impl<P: Peer> Claim<P> {
 
     /// Waits until the claim is granted and returns its fencing token, or `None` if it ended first. Cancel safe.
     pub async fn granted(&mut self) -> Option<u64> {
+        self.committee.cooperate().await;
         while self.state() == Held::Waiting {
             self.changed().await;
         }
@@ -134,6 +135,7 @@ impl<P: Peer> Claim<P> {
 
     /// Waits until the claim has ended. Cancel safe.
     pub async fn ended(&mut self) {
+        self.committee.cooperate().await;
         while let seen @ (Held::Waiting | Held::Granted(_)) = self.state() {
             self.changed_since(seen).await;
         }

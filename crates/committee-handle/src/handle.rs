@@ -8,7 +8,7 @@ use std::thread;
 use gossip_committee::registry::{Client, ClientNews, Command, Registry, Reply};
 use gossip_committee::{Answer, Committee, Faults, Mode, Trouble};
 use gossip_core::{Instant, KeyPair, Members, Node, NodeId, Peer};
-use gossip_handle::Handle;
+use gossip_handle::{Coop, Handle};
 use gossip_store::Log;
 use tokio::sync::watch;
 
@@ -42,7 +42,9 @@ impl<P: Peer> CommitteeHandle<P> {
     /// # Errors
     /// [`Error::InUse`]: the node has a committee already. [`Error::Stopped`]: the log cannot be read.
     pub fn start(handle: &Handle<P>, folder: Option<&Path>) -> Result<Self, Error> {
-        let opened = folder.map(Log::open).transpose().inspect_err(|error| {
+        // The log is opened by path later too, when the process may have changed its working directory.
+        let folder = folder.map(|folder| std::path::absolute(folder).unwrap_or_else(|_| folder.into()));
+        let opened = folder.as_deref().map(Log::open).transpose().inspect_err(|error| {
             tracing::error!("{error}; {}", error.hint.as_deref().unwrap_or_default());
         });
         let (log, found) = opened.map_err(|_| Error::Stopped)?.unzip();
@@ -50,7 +52,7 @@ impl<P: Peer> CommitteeHandle<P> {
         let client = handle.with(|node, now| Client::open(node, now, bytes.as_deref(), synced.unwrap_or(0), None));
         let client = handle.attach(client).ok_or(Error::InUse)?;
         let host = client.clone();
-        let committee = Self::hosted(move |f| host.with(f));
+        let committee = Self::hosted(move |f| host.with(f)).cooperating(handle.coop());
         let worker = committee.clone();
         thread::Builder::new()
             .name("gossip-committee".into())
@@ -73,6 +75,21 @@ impl<P: Peer> CommitteeHandle<P> {
         clock: impl LeaseClock,
     ) -> Self {
         Self { shared: Arc::new(Shared::new(Box::new(host), Box::new(clock))) }
+    }
+
+    /// Makes calls yield if the node is starved.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cooperating(self, coop: &Coop) -> Self {
+        self.shared.coop.get_or_init(|| coop.clone());
+        self
+    }
+
+    /// Every async call that can complete without waiting awaits this first.
+    pub(crate) async fn cooperate(&self) {
+        if let Some(coop) = self.shared.coop.get() {
+            coop.cooperate().await;
+        }
     }
 
     /// Dispatches an event from a [hosted](Self::hosted) client to waiting callers. The client must not be locked.
@@ -123,6 +140,7 @@ impl<P: Peer> CommitteeHandle<P> {
     /// Brings this member's state up to date. Returns `false` if a majority does not confirm it within about two
     /// seconds, in which case [`Self::known`] may return stale data. Cancel safe.
     pub async fn catch_up(&self) -> bool {
+        self.cooperate().await;
         let mut changes = self.changes();
         let check = self.with_client(Client::check);
         loop {
@@ -144,6 +162,7 @@ impl<P: Peer> CommitteeHandle<P> {
     /// # Errors
     /// [`Error::Stopped`].
     pub async fn known<R>(&self, f: impl Fn(&Registry, &Members<'_, P>) -> R) -> Result<Option<R>, Error> {
+        self.cooperate().await;
         self.follow();
         let mut changes = self.changes();
         loop {
@@ -165,6 +184,7 @@ impl<P: Peer> CommitteeHandle<P> {
     /// # Errors
     /// All but [`Error::Denied`].
     pub async fn ask(&self, command: &Command) -> Result<Reply, Error> {
+        self.cooperate().await;
         let answer = self.shared.call(|callers, client, node, now| Ok(callers.answer(client.ask(node, now, command)?)));
         match answer?.await? {
             Answer::Machine(reply) => Ok(reply),
@@ -217,6 +237,7 @@ impl<P: Peer> CommitteeHandle<P> {
     /// # Errors
     /// [`Error::Stopped`].
     pub async fn seated(&self, members: &[NodeId]) -> Result<(), Error> {
+        self.cooperate().await;
         let mut changes = self.changes();
         while !self.with(|layer, _, _| members.iter().all(|id| layer.seats().contains(id))) {
             if !changes.next().await {

@@ -1,12 +1,13 @@
 //! State shared by all clones of a handle: access to the committee client, and the callers waiting for its events.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use gossip_committee::registry::{Client, ClientNews, Held, LEASE_MS, Reply};
 use gossip_committee::{Answer, Refused, Ticket};
 use gossip_core::{Instant, Node, NodeId, Peer};
+use gossip_handle::Coop;
 use tokio::sync::{oneshot, watch};
 
 use crate::claim::{Lease, State};
@@ -25,6 +26,8 @@ pub(crate) struct Shared<P: Peer> {
     host: Box<Host<P>>,
     pub(crate) clock: Box<dyn LeaseClock>,
     pub(crate) me: NodeId,
+    /// Unset if the host has not provided one.
+    pub(crate) coop: OnceLock<Coop>,
     /// Changes with each decision. False once the handle is closed.
     pub(crate) changed: watch::Sender<bool>,
     /// Locked before the client, so that a caller is registered before its reply arrives. `None` once closed.
@@ -55,7 +58,7 @@ impl<P: Peer> Shared<P> {
         let mut me = NodeId::from_bytes([0; 16]);
         host(&mut |_, node, _| me = node.identity().id);
         let (callers, told) = (Mutex::new(Some(Callers::default())), Mutex::new(suspended()));
-        Self { host, clock, me, changed: watch::Sender::new(true), callers, told }
+        Self { host, clock, me, coop: OnceLock::new(), changed: watch::Sender::new(true), callers, told }
     }
 
     pub(crate) fn with<R>(&self, f: impl FnOnce(&mut Client, &mut Node<P>, Instant) -> R) -> R {

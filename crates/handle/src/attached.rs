@@ -44,6 +44,7 @@ impl<P: Peer, L: Layer<P>> Attached<P, L> {
     /// Waits until the protocol [has updates](Layer::has_news). Returns `false` once the node is closed. Only one task
     /// may wait at a time. This method is cancel safe.
     pub async fn news(&self) -> bool {
+        self.handle.coop().cooperate().await;
         poll_fn(|cx| {
             self.slot.reader.register(cx.waker());
             if self.slot.lock().has_news() {

@@ -22,6 +22,7 @@ impl<P: Peer> Awaited<P> {
     /// Waits with no timeout until enough members have acknowledged the write. Returns `false` if the node was closed
     /// first, or the write is not awaited. This method is cancel safe.
     pub async fn enough(&mut self) -> bool {
+        self.handle.coop().cooperate().await;
         loop {
             if let Some(enough) = self.read_acks(|acks| acks.is_enough()).filter(|enough| *enough) {
                 return enough;

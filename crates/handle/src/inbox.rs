@@ -12,6 +12,8 @@ use gossip_core::direct::{Direct, PORTS};
 use gossip_core::event_queue::Kind;
 use gossip_core::{Node, Peer};
 
+use crate::coop::Coop;
+
 /// The direct messages of one port, returned by [`crate::Handle::inbox`]. It also implements [`futures_core::Stream`].
 ///
 /// Accepted messages are never dropped. Senders are notified when the inbox is full, and get the same response after it
@@ -19,6 +21,7 @@ use gossip_core::{Node, Peer};
 #[derive(Debug)]
 pub struct Inbox {
     queue: Arc<Queue>,
+    coop: Coop,
 }
 
 impl Inbox {
@@ -26,7 +29,7 @@ impl Inbox {
     ///
     /// This method is cancel safe: dropping an unfinished call loses no message.
     pub async fn recv(&mut self) -> Option<Direct> {
-        poll_fn(|cx| self.queue.poll_next(cx, false)).await
+        poll_fn(|cx| self.poll_recv(cx, false)).await
     }
 
     /// Returns the next message if one is waiting.
@@ -36,7 +39,7 @@ impl Inbox {
 
     /// Polls for the next message, which counts against the inbox's capacity until [`Self::set_held`] frees it.
     pub fn poll_hold(&mut self, cx: &Context<'_>) -> Poll<Option<Direct>> {
-        self.queue.poll_next(cx, true)
+        self.poll_recv(cx, true)
     }
 
     /// Sets the number of messages that the reader holds. They count against the capacity.
@@ -48,13 +51,17 @@ impl Inbox {
     pub fn waiting(&self) -> usize {
         self.queue.lock().waiting.len()
     }
+
+    fn poll_recv(&self, cx: &Context<'_>, holds: bool) -> Poll<Option<Direct>> {
+        self.coop.poll(cx, || self.queue.poll_next(cx, holds))
+    }
 }
 
 impl Stream for Inbox {
     type Item = Direct;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Direct>> {
-        self.queue.poll_next(cx, false)
+        self.poll_recv(cx, false)
     }
 }
 
@@ -71,11 +78,11 @@ pub(crate) struct Inboxes {
 
 impl Inboxes {
     /// Opens an inbox. The port must exist and have no reader.
-    pub(crate) fn open(&mut self, port: u8, capacity: usize) -> Inbox {
+    pub(crate) fn open(&mut self, port: u8, capacity: usize, coop: &Coop) -> Inbox {
         let inner = Inner { waiting: VecDeque::new(), bytes: 0, held: 0, closed: self.closed, reader: None };
         let queue = Arc::new(Queue { capacity, inner: Mutex::new(inner) });
         self.ports[usize::from(port)] = Some(Arc::clone(&queue));
-        Inbox { queue }
+        Inbox { queue, coop: coop.clone() }
     }
 
     /// Whether this port has a reader.

@@ -9,6 +9,8 @@ use std::task::{Context, Poll, Waker};
 use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::{CommandError, Node, Peer};
 
+use crate::coop::Coop;
+
 type Outcome = Result<(), SendFailure>;
 
 /// A direct message in transit, returned by [`crate::Handle::send_to`]. This future completes when the message was
@@ -17,18 +19,21 @@ type Outcome = Result<(), SendFailure>;
 #[must_use = "await this future to find out whether the message was delivered"]
 pub struct Sending {
     pending: Arc<Pending>,
+    coop: Coop,
 }
 
 impl Future for Sending {
     type Output = Outcome;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Outcome> {
-        let mut pending = self.pending.lock();
-        if let Some(outcome) = pending.outcome {
-            return Poll::Ready(outcome);
-        }
-        pending.reader = Some(cx.waker().clone());
-        Poll::Pending
+        self.coop.poll(cx, || {
+            let mut pending = self.pending.lock();
+            if let Some(outcome) = pending.outcome {
+                return Poll::Ready(outcome);
+            }
+            pending.reader = Some(cx.waker().clone());
+            Poll::Pending
+        })
     }
 }
 
@@ -51,7 +56,7 @@ impl fmt::Display for SendFailure {
         match self {
             Self::Command(error) => error.fmt(f),
             Self::Undelivered(reason) => reason.fmt(f),
-            Self::Closed => f.write_str("the node has left or was stopped"),
+            Self::Closed => f.write_str("the node has left or was stopped, or its runtime has shut down"),
             Self::Missed => f.write_str("the outcome was lost because too many events occurred at once"),
         }
     }
@@ -74,10 +79,10 @@ pub(crate) struct Waiters {
 }
 
 impl Waiters {
-    pub(crate) fn wait(&mut self, id: DirectId) -> Sending {
+    pub(crate) fn wait(&mut self, id: DirectId, coop: &Coop) -> Sending {
         let pending = Arc::new(Pending(Mutex::default()));
         self.pending.insert(id, Arc::clone(&pending));
-        Sending { pending }
+        Sending { pending, coop: coop.clone() }
     }
 
     pub(crate) fn settle(&mut self, id: DirectId, result: Result<(), Undelivered>, woken: &mut Vec<Waker>) {
