@@ -90,7 +90,8 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
 
     let opened = OpenOptions::new().write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(folder);
     if let Err(error) = opened.and_then(|opened| opened.sync_all()) {
-        tracing::debug!("cannot sync {}: {error}", folder.display());
+        let message = format!("cannot sync {}: {error}", folder.display());
+        gossip_handle::logging::emit(move || tracing::debug!("{message}"));
     }
     Ok(())
 }

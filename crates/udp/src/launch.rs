@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use async_channel::Sender;
-use gossip_handle::{Driver, Handle};
+use gossip_handle::{Driver, Handle, logging};
 
 use crate::address::{LocalAddr, Scope};
 use crate::node::UdpNode;
@@ -92,7 +92,7 @@ impl<R: Runtime> Launcher<R> {
         let resolver = Resolver { handle: handle.clone(), bound, guess };
         let work = task::run(runtime.clone(), driver, self.sockets, streams, self.datagram_mtu, resolver, own_address);
         let task = TaskHandle::start(&runtime, work);
-        tracing::debug!(local_addr = %bound, %advertised, "node started");
+        logging::emit(move || tracing::debug!(local_addr = %bound, %advertised, "node started"));
         UdpNode::new(handle, local_addr, self.leave_timeout, Box::new(runtime.timer(Instant::now())), task, lane)
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use gossip_core::{Member, Node, Status};
-use gossip_handle::Handle;
+use gossip_handle::{Handle, logging};
 
 use crate::routing::{default_source, is_local, route_to};
 
@@ -67,11 +67,11 @@ impl<S> OwnAddress<S> {
         let mut sockets = None;
         if !is_bound_to_all {
             let addr = SocketAddr::new(new, self.bound.port());
-            let warn = |error| tracing::warn!("cannot move from {old} to {addr}: {error}");
+            let warn = |error| logging::emit(move || tracing::warn!("cannot move from {old} to {addr}: {error}"));
             sockets = Some((self.reopen)(addr).map_err(warn).ok()?);
             self.bound = addr;
         }
-        tracing::info!("the address of this member has changed from {old} to {new}");
+        logging::emit(move || tracing::info!("the address of this member has changed from {old} to {new}"));
         self.current = new;
         if configured.ip() == old {
             self.handle.with(|node, now| node.set_address(now, SocketAddr::new(new, configured.port())));

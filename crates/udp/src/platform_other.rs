@@ -3,6 +3,7 @@
 use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 
+use gossip_handle::logging;
 use quinn_udp::{RecvMeta, Transmit, UdpSockRef, UdpSocketState};
 use socket2::Socket;
 
@@ -54,7 +55,7 @@ impl State {
 /// Sets the options of a new socket. Falls back to plain calls if an option is unsupported, as under Wine.
 pub(crate) fn prepare(socket: &Socket) -> io::Result<State> {
     UdpSocketState::new(socket.into()).map(State::Quinn).or_else(|error| {
-        tracing::info!("cannot set the UDP socket options; continuing without them: {error}");
+        logging::emit(move || tracing::info!("cannot set the UDP socket options; continuing without them: {error}"));
         State::plain(socket)
     })
 }

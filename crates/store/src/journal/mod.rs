@@ -18,6 +18,8 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
+use gossip_handle::logging;
+
 use crate::atomic;
 use crate::error::{Error, ErrorKind};
 use crate::mark::{self, Mark};
@@ -175,7 +177,8 @@ impl Journal {
 
         if self.state == FileState::NeedsRewrite {
             self.rewrite_from(first_to_keep)?;
-            tracing::warn!("{} could not be synced and was rewritten", self.folder.join(JOURNAL_FILE).display());
+            let path = self.folder.join(JOURNAL_FILE);
+            logging::emit(move || tracing::warn!("{} could not be synced and was rewritten", path.display()));
         } else {
             let has_new_snapshot = covered > self.covered;
             self.covered = covered;
@@ -185,7 +188,8 @@ impl Journal {
                     Err(error) if self.state == FileState::NeedsRewrite => return Err(error),
                     // The old file is still in place, so the append can go on without the compaction.
                     Err(error) => {
-                        tracing::warn!("cannot truncate {}: {error}", self.folder.join(JOURNAL_FILE).display());
+                        let message = format!("cannot truncate {}: {error}", self.folder.join(JOURNAL_FILE).display());
+                        logging::emit(move || tracing::warn!("{message}"));
                     }
                 }
             }

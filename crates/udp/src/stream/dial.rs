@@ -5,6 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Instant;
 
+use gossip_handle::logging;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::connection::{Connection, Incoming};
@@ -30,7 +31,7 @@ pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, reservation: Reservation
             end
         }
         Some(Err(error)) => {
-            tracing::debug!(%peer, "cannot connect: {error}");
+            logging::emit(move || tracing::debug!(%peer, "cannot connect: {error}"));
             End::Dial
         }
         None => End::Dial,

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use async_channel::{Receiver, Sender};
 use futures_core::Stream as _;
-use gossip_handle::Handle;
 use gossip_handle::frame::Preamble;
+use gossip_handle::{Handle, logging};
 
 use super::links::{Links, Reservation};
 use super::{End, Received, accept, dial};
@@ -96,7 +96,7 @@ pub(super) async fn run<R: Runtime>(
             // backlog.
             Next::Accepted(Err(error)) => {
                 lane.links.counters.accept_errors.count();
-                tracing::debug!("cannot accept a connection: {error}");
+                logging::emit(move || tracing::debug!("cannot accept a connection: {error}"));
                 paused = true;
                 pause.reset(Instant::now() + ACCEPT_BACKOFF);
             }
