@@ -2,6 +2,7 @@
 //! clusters in which other nodes run on tokio.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use gossip_adapter_async_std::{BindError, Options, UdpNode, bind, bind_on};
 use gossip_conformance::{Bind, Mixed, Udp};
@@ -75,6 +76,27 @@ impl Bind for Tokio {
     async fn bind(&self, addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
         gossip_adapter_tokio_udp::bind(addr, options).await
     }
+}
+
+/// An executor that runs only on the thread of the test, and is never dropped while a node exists.
+#[derive(Debug, Default)]
+struct OneThread(Arc<smol::Executor<'static>>);
+
+impl Bind for OneThread {
+    fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
+        smol::block_on(self.0.run(future))
+    }
+
+    async fn bind(&self, addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
+        let executor = Arc::clone(&self.0);
+        bind_on(addr, options, move |work| executor.spawn(work).detach()).await
+    }
+}
+
+mod habits {
+    use super::*;
+
+    gossip_conformance::host_habits!(Udp(OneThread::default()));
 }
 
 mod under_smol {

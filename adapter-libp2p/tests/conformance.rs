@@ -20,7 +20,11 @@ use crate::loopback::support::swarm_with_key;
 use crate::sized;
 
 #[derive(Debug)]
-struct Libp2p;
+enum Libp2p {
+    TwoWorkers,
+    /// The swarms run on the thread of the test.
+    OneThread,
+}
 
 /// A swarm driven by a task.
 struct Node {
@@ -44,7 +48,10 @@ impl Adapter for Libp2p {
     type Error = io::Error;
 
     fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
-        let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
+        let runtime = match self {
+            Self::TwoWorkers => Builder::new_multi_thread().worker_threads(2).enable_all().build(),
+            Self::OneThread => Builder::new_current_thread().enable_all().build(),
+        };
         runtime.expect("a runtime").block_on(future)
     }
 
@@ -141,5 +148,11 @@ impl Drop for Node {
     }
 }
 
-gossip_conformance::behaviours!(Libp2p);
-gossip_conformance::lifecycle_behaviours!(Libp2p);
+gossip_conformance::behaviours!(Libp2p::TwoWorkers);
+gossip_conformance::lifecycle_behaviours!(Libp2p::TwoWorkers);
+
+mod habits {
+    use super::*;
+
+    gossip_conformance::host_habits!(Libp2p::OneThread);
+}

@@ -3,6 +3,7 @@
 mod conformance;
 mod connections;
 mod flushing;
+mod habits;
 mod in_memory;
 mod invites;
 mod loopback;

@@ -49,19 +49,22 @@ pub(crate) fn run_alone<A: Adapter>(adapter: &A, behaviour: &'static str, body: 
 }
 
 fn run_now<A: Adapter>(adapter: &A, behaviour: &'static str, body: impl AsyncFnOnce(&mut Lab<'_, A>)) {
-    crate::machine::allow_open_files();
-
-    // A run may reuse the ports of earlier ones. A unique cluster name keeps their nodes apart.
-    static RUNS: AtomicUsize = AtomicUsize::new(0);
-    let cluster = format!("run {} of process {}", RUNS.fetch_add(1, Relaxed), process::id());
-    let config = relaxed(Config { cluster, ..Config::local() });
-    let mut lab = Lab { adapter, behaviour, config };
+    let mut lab = Lab::new(adapter, behaviour);
     // Type erasure compiles the runtime's `block_on` once instead of once per behaviour.
     let test: Pin<Box<dyn Future<Output = ()> + '_>> = Box::pin(body(&mut lab));
     adapter.block_on(test);
 }
 
-impl<A: Adapter> Lab<'_, A> {
+impl<'a, A: Adapter> Lab<'a, A> {
+    pub(crate) fn new(adapter: &'a A, behaviour: &'static str) -> Self {
+        crate::machine::allow_open_files();
+
+        // A run may reuse the ports of earlier ones. A unique cluster name keeps their nodes apart.
+        static RUNS: AtomicUsize = AtomicUsize::new(0);
+        let cluster = format!("run {} of process {}", RUNS.fetch_add(1, Relaxed), process::id());
+        Self { adapter, behaviour, config: relaxed(Config { cluster, ..Config::local() }) }
+    }
+
     /// Starts the first generation of a node with this name.
     pub(crate) async fn start(&self, name: &str) -> Member<A> {
         self.start_as(self.parameters(name)).await

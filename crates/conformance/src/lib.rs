@@ -41,6 +41,8 @@
 //! }
 //!
 //! gossip_conformance::behaviours!(Mine);
+//! // Best with a `block_on` that runs the nodes on the calling thread:
+//! gossip_conformance::host_habits!(Mine);
 //! // For adapters that resolve contacts, by `Turn::poll_lookup`:
 //! gossip_conformance::lifecycle_behaviours!(Mine);
 //! // Only for adapters over UDP that use the frames of `gossip_handle::frame` over TCP at the same port:
@@ -68,6 +70,8 @@ pub mod behaviour;
 pub mod child;
 #[doc(hidden)]
 pub mod discovery;
+#[doc(hidden)]
+pub mod habits;
 mod lab;
 pub mod lifecycle;
 #[doc(hidden)]
@@ -109,6 +113,34 @@ macro_rules! behaviours {
             garbage_on_connections_disturbs_nobody,
             connections_that_never_speak_nor_read_disturb_nobody,
             sixty_four_nodes_live_in_one_process,
+        }
+    };
+}
+
+/// Creates a test for each habit of host programs that an adapter must tolerate: loops that are always ready, panics,
+/// cancellation, calls from other threads, and calls after the executor has stopped.
+///
+/// Pass an adapter that runs its nodes on the thread that calls [`Adapter::block_on`], and only during that call.
+/// Otherwise the tests can neither starve a node nor stop its executor, and pass trivially.
+#[macro_export]
+macro_rules! host_habits {
+    ($adapter:expr) => {
+        $crate::tests_of! { $crate::habits, $adapter =>
+            a_publishing_loop_lets_the_node_run,
+            a_backlog_of_messages_lets_the_node_run,
+            a_backlog_of_events_lets_the_node_run,
+            a_full_inbox_lets_the_node_run,
+            a_busy_key_watch_lets_the_node_run,
+            new_member_watches_let_the_node_run,
+            a_loop_of_readiness_checks_lets_the_node_run,
+            polling_without_waiting_drains_a_backlog_while_the_node_is_starved,
+            a_panic_in_a_closure_leaves_the_node_running,
+            cancelled_receives_lose_nothing,
+            a_plain_thread_can_await_calls,
+            a_cancelled_shutdown_stops_the_node,
+            a_shutdown_returns_after_the_executor_has_stopped,
+            an_abort_returns_after_the_executor_has_stopped,
+            calls_with_a_timeout_return_after_the_executor_has_stopped,
         }
     };
 }
