@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-#[cfg(any(feature = "data-dir", feature = "encryption"))]
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +13,7 @@ use gossip_core::{KeyPair, Keyring, Roster};
 use gossip_member::Profile;
 use tracing::Instrument as _;
 
+use crate::cancelled_starts::Attempt;
 use crate::error::{Error, Result};
 use crate::mesh::Mesh;
 #[cfg(feature = "encryption")]
@@ -63,7 +63,8 @@ impl Mesh<SocketAddr> {
 #[cfg(any(feature = "tokio", feature = "smol"))]
 impl Builder<Udp> {
     /// Runs the member on a dedicated thread. It then answers probes and renews its locks while the application blocks,
-    /// and the application does not need to provide a runtime: see [`blocking`](crate::blocking).
+    /// and the application does not need to provide a runtime: see [`blocking`](crate::blocking). A second thread writes
+    /// the member's log, so a blocked `tracing` subscriber cannot stop it either.
     ///
     /// Async handlers still run on the runtime that calls [`Builder::start`], and make no progress unless it is driven.
     /// Other members cannot detect a hung application, so it keeps its locks and its tasks. Set timeouts on tasks, and
@@ -201,7 +202,7 @@ impl<T: Transport> Builder<T> {
 
     /// Persists keys, tasks, votes and the ids of received messages in a directory, which is created if it is missing.
     /// A write is acknowledged once it is on disk. On Windows choose a private directory: the files inherit its access
-    /// control list.
+    /// control list. A relative path is resolved once, at the start.
     #[cfg(feature = "data-dir")]
     pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.wishes.plan.data_dir = Some(path.into());
@@ -280,7 +281,7 @@ impl<T: Transport> Builder<T> {
     }
 
     /// Opens the data directory and the sockets, and starts the member. It does not wait for the contacts:
-    /// [`Mesh::ready`] does.
+    /// [`Mesh::ready`] does. If this future is dropped, the next start waits until the directory and the port are free.
     ///
     /// # Errors
     /// Returns an error if a setting is invalid, or the data directory or a socket cannot be opened. Nothing is left
@@ -296,13 +297,21 @@ impl<T: Transport> Builder<T> {
 
     pub(crate) async fn start_on(mut self, runtime: Arc<dyn Runtime>) -> Result<Mesh<T::Address>> {
         self.wishes.check()?;
-        let start = Start::new(self.wishes, runtime).await?;
+        let (attempt, token) = Attempt::begin(&self.wishes, &*runtime).await;
+        let start = Start::new(self.wishes, runtime, token).await?;
         let span = start.span.clone();
-        self.transport.start(start).instrument(span).await
+        let mesh = self.transport.start(start).instrument(span).await?;
+        attempt.finish();
+        Ok(mesh)
     }
 }
 
 impl Wishes {
+    /// Files are opened by path after the start too, when the process may have changed its working directory.
+    pub(crate) fn absolute_data_dir(&self) -> Option<PathBuf> {
+        self.plan.data_dir.as_ref().map(|folder| std::path::absolute(folder).unwrap_or_else(|_| folder.clone()))
+    }
+
     /// Completes the node's configuration, and checks all settings.
     fn check(&mut self) -> Result<()> {
         self.plan.binds_like_contact &= !self.is_bound;

@@ -151,6 +151,12 @@ impl Error {
             .caused_by(Cause::Unconfirmed)
     }
 
+    /// The error of a call that has timed out while the member was not running.
+    pub(crate) fn stalled() -> Self {
+        Self::new(ErrorKind::Timeout, "timed out because the member is not running")
+            .hint("nothing drives its runtime or swarm; await the call there, or start the member with `own_thread`")
+    }
+
     pub(crate) fn prefixed(mut self, prefix: &str) -> Self {
         self.message.insert_str(0, prefix);
         self

@@ -72,6 +72,7 @@ impl<I: Send + 'static> Handler<I> {
 
     /// Calls the handler. Dropping the future drops that of an async handler.
     pub(crate) async fn call(self, executor: &Executor, input: I) -> Result<Bytes, Failure> {
+        executor.cooperate().await;
         let outcome = match self {
             Self::Async(call) => run_async(executor, async move { call(input).await }).await?,
             Self::Blocking { call, threads } => run_blocking(executor, threads, move || call(input)).await?,
@@ -79,7 +80,7 @@ impl<I: Send + 'static> Handler<I> {
         match outcome {
             Ok(output) => output.map_err(|error| Failure::Error(error.to_string())),
             Err(panic) => {
-                tracing::warn!("a handler panicked: {}", message_of(&*panic));
+                warn!("a handler panicked: {}", message_of(&*panic));
                 executor.handle_panic(message_of(&*panic));
                 Err(Failure::Panic)
             }

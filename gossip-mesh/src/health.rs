@@ -92,7 +92,11 @@ impl<P: Address> Mesh<P> {
     pub fn disk(&self) -> Option<DiskState> {
         let bytes = self.shared.disk.files()?.bytes();
         self.shared.with_disk_space_checked(|services, _, _| {
-            Some(DiskState { bytes, refusal: services.disk_refusal().map(String::from), stats: services.disk_stats()? })
+            Some(DiskState {
+                bytes,
+                refusal: services.disk_refusal().map(|reason| self.shared.disk_failure(reason.into())),
+                stats: services.disk_stats()?,
+            })
         })
     }
 
@@ -146,6 +150,7 @@ impl<P: Address> Shared<P> {
     /// The problems, with those that others imply.
     pub(crate) fn all_problems(&self) -> Vec<Problem> {
         let mut problems = self.with_disk_space_checked(|services, node, now| services.all_problems(node, now));
+        self.disk.backlog.explain(self.runtime.now(), &mut problems);
         for limit in self.outer_limits() {
             problems.extend(limit.problem(&problems));
         }

@@ -76,7 +76,7 @@ impl Invite {
     #[doc(hidden)]
     pub fn warn_if_variable_is_empty() {
         if std::env::var_os(Self::VARIABLE).is_some_and(|value| value.is_empty()) {
-            tracing::warn!("GOSSIP_INVITE is set but empty, so it provides neither contacts nor a key");
+            warn!("GOSSIP_INVITE is set but empty, so it provides neither contacts nor a key");
         }
     }
 

@@ -5,11 +5,19 @@ use std::time::Duration;
 use gossip_core::{Instant, Node};
 use gossip_member::Services;
 pub use gossip_member::{Awaited, Owed, Phase};
+use tokio::sync::oneshot;
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{ErrorKind, Result};
 use crate::lock;
 use crate::mesh::{Mesh, Phase as Progress};
 use crate::transport::Address;
+
+/// The longest time that a drain takes in addition to its drain time.
+const DRAIN_OVERHEAD: Duration = Duration::from_secs(15);
+/// A shorter drain time does not lower the time limit of a drain.
+const MIN_DRAIN_TIME: Duration = Duration::from_secs(5);
+/// Time within which a runtime must run a task to count as running.
+const STALL_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl<P: Address> Mesh<P> {
     /// Returns the lifecycle phase of this member.
@@ -43,12 +51,13 @@ impl<P: Address> Mesh<P> {
     /// Returns an error if the member is draining or has stopped. Returns [`ErrorKind::Invalid`] if its invite was
     /// rejected.
     pub async fn ready(&self) -> Result<()> {
+        self.shared.runtime.cooperate().await;
         self.shared.reached(Progress::Running).await;
         if *self.shared.phase.borrow() == Progress::Running {
             return Ok(());
         }
         let refusal = lock(&self.shared.fault).clone().filter(|fault| fault.kind == ErrorKind::Invalid);
-        Err(refusal.unwrap_or_else(Error::stopped))
+        Err(refusal.unwrap_or_else(|| self.shared.runtime.stopped_error()))
     }
 
     /// Changes the [drain time](crate::Builder::drain_time). Call it before [`Mesh::drain`].
@@ -61,7 +70,8 @@ impl<P: Address> Mesh<P> {
     /// departure, and flushes its final writes.
     ///
     /// Draining takes at most 20 s, or the [drain time](crate::Builder::drain_time) plus 15 s if that is longer, not
-    /// counting `membership.leave_timeout` and disk I/O. Shutdown continues if this future is dropped.
+    /// counting `membership.leave_timeout` and disk I/O. Shutdown continues if this future is dropped. If nothing drives
+    /// the member's runtime or swarm any more, the call returns after that time without a hand-off.
     pub async fn drain(&self) -> Vec<Owed> {
         self.drain_by(Services::leave).await
     }
@@ -83,9 +93,34 @@ impl<P: Address> Mesh<P> {
                 mesh.link.leave().await;
             }));
         }
-        self.shared.reached(Progress::Ended).await;
-        self.link.leave().await;
+
+        let (drain_time, leave_timeout) =
+            self.with(|services, node, _| (services.drain_time(), node.config().membership.leave_timeout));
+        let runtime = &self.shared.runtime;
+        let limit = drain_time.max(MIN_DRAIN_TIME).saturating_add(DRAIN_OVERHEAD);
+        if runtime.unless_stalled(limit, self.shared.reached(Progress::Ended)).await.is_none() {
+            self.stop_stalled(leave_timeout).await;
+        } else {
+            self.link.leave().await;
+        }
         lock(&self.shared.owed).clone()
+    }
+
+    /// Stops a member whose node does not run.
+    async fn stop_stalled(&self, leave_timeout: Duration) {
+        warn!("the member cannot leave gracefully, because nothing drives its runtime or swarm");
+        let runtime = &self.shared.runtime;
+        // The UDP transport notices the stall itself. The margin lets it close its sockets first.
+        runtime.timeout(leave_timeout + 2 * STALL_TIMEOUT, self.link.leave()).await;
+        self.handle().force_close();
+
+        let (ran_tx, ran_rx) = oneshot::channel();
+        runtime.spawn(Box::pin(async { _ = ran_tx.send(()) }));
+        match runtime.timeout(STALL_TIMEOUT, ran_rx).await {
+            // The member's tasks still run, so they can finish the last writes.
+            Some(_) => self.shared.reached(Progress::Ended).await,
+            None => self.shared.end(),
+        }
     }
 
     /// Like [`Mesh::drain`], but only logs what could not be handed off.

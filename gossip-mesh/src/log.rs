@@ -27,13 +27,13 @@ pub(crate) async fn problems<P: Address>(shared: Arc<Shared<P>>) {
             let lasts = problems.iter().any(|problem| problem.kind == *kind && problem.limit == *limit);
             if !lasts {
                 let detail = limit.map(|name| format!(": {name}")).unwrap_or_default();
-                tracing::info!("problem {} has ended after {} s{detail}", kind.name(), now.since(*began).as_secs());
+                info!("problem {} has ended after {} s{detail}", kind.name(), now.since(*began).as_secs());
             }
             lasts
         });
         for Problem { kind, limit, message, next, since, .. } in problems {
             open.entry((kind, limit)).or_insert_with(|| {
-                tracing::warn!("problem {} has begun: {message}; next: {next}", kind.name());
+                warn!("problem {} has begun: {message}; next: {next}", kind.name());
                 since.unwrap_or(now)
             });
         }
@@ -43,11 +43,9 @@ pub(crate) async fn problems<P: Address>(shared: Arc<Shared<P>>) {
 pub(crate) fn not_handed_over(owed: &Owed) {
     match owed {
         Owed::Letters(count) => {
-            tracing::warn!(
-                "{count} unread messages are lost, because only an agent with --data-dir keeps them across restarts"
-            );
+            warn!("{count} unread messages are lost, because only an agent with --data-dir keeps them across restarts");
         }
-        _ => tracing::warn!("not handed over to another member: {owed}"),
+        _ => warn!("not handed over to another member: {owed}"),
     }
 }
 
@@ -76,10 +74,10 @@ impl<'a, P: Address> Log<'a, P> {
         match event {
             Event::Members(changes) => changes.iter().for_each(|change| self.member(change)),
             Event::Join { contact, result: Ok(live) } => {
-                tracing::info!("joined through {contact}: {live} live members");
+                info!("joined through {contact}: {live} live members");
             }
             Event::Join { contact, result: Err(JoinError::NoAnswer) } if !self.is_alone() => {
-                tracing::info!("{contact} did not answer, but other members did");
+                info!("{contact} did not answer, but other members did");
             }
             Event::Join { contact, result: Err(JoinError::NoAnswer) } => {
                 let obstacle = crate::loopback::obstacle(self.bound, std::slice::from_ref(contact));
@@ -87,26 +85,26 @@ impl<'a, P: Address> Log<'a, P> {
                     "check that a member with the same --cluster label and --keyring runs there, and that no firewall \
                      blocks UDP; a contact that has reached membership.max_members does not answer either",
                 );
-                tracing::warn!("no answer from the contact {contact}, trying again: {hint}");
+                warn!("no answer from the contact {contact}, trying again: {hint}");
             }
             Event::Partition { reachable, roster } => {
-                tracing::warn!("partition: {reachable} of {roster} members are reachable from here");
+                warn!("partition: {reachable} of {roster} members are reachable from here");
             }
             Event::Healed { reachable, roster } => {
-                tracing::info!("the partition has healed: {reachable} of {roster} members are reachable");
+                info!("the partition has healed: {reachable} of {roster} members are reachable");
             }
             Event::SeenAt { observed, advertised } if observed == advertised => {
-                tracing::info!("other members now see this one at {observed}, its advertised address");
+                info!("other members now see this one at {observed}, its advertised address");
             }
-            Event::SeenAt { observed, advertised } => tracing::warn!(
+            Event::SeenAt { observed, advertised } => warn!(
                 "other members see this one at {observed}, but it advertises {advertised}: either it is behind NAT \
                  or --advertise is wrong; relays are used where necessary"
             ),
-            Event::NarrowPath { peer } => tracing::warn!(
+            Event::NarrowPath { peer } => warn!(
                 "full-size datagrams do not reach {peer}, so smaller ones are being sent; if large messages do not \
                  arrive there, lower transport.datagram_mtu on all members"
             ),
-            Event::Stranger { addr, .. } => tracing::warn!(
+            Event::Stranger { addr, .. } => warn!(
                 "a member of another cluster at {addr} tried to join and was rejected; `gossip join {addr}` merges \
                  the clusters"
             ),
@@ -116,7 +114,7 @@ impl<'a, P: Address> Log<'a, P> {
             Event::ForeignKey { peer, mark }
                 if self.shared.handle.inspect(|node, _| node.access_status().is_some()) =>
             {
-                tracing::warn!(
+                warn!(
                     "{peer} uses an unknown key whose id begins with {mark:02x}; unless it is returning after a key \
                      change, it needs an invite from `gossip invite --admin FILE`"
                 );
@@ -128,18 +126,18 @@ impl<'a, P: Address> Log<'a, P> {
                     .handle
                     .with(|node, _| node.keyring().map(crate::secrets::key_names))
                     .unwrap_or_default();
-                tracing::warn!(
+                warn!(
                     "{peer} seals its packets by a key that is not in this keyring (its id begins with {mark:02x}, \
                      and the keyring has {keys}); all members need the same keyring"
                 );
             }
             Event::Namesake { id, winner, loser } => self.namesake(*id, winner, loser),
-            Event::ClockSkew { ahead_ms } => tracing::warn!(
+            Event::ClockSkew { ahead_ms } => warn!(
                 "a member's clock is {ahead_ms} ms ahead of the local clock, so its values take precedence over \
                  concurrent writes; synchronise the clocks of all machines"
             ),
             Event::Lagged(missed) => {
-                tracing::debug!("{missed} events were not logged: too many occurred in a short time");
+                debug!("{missed} events were not logged: too many occurred in a short time");
             }
             _ => {}
         }
@@ -158,14 +156,14 @@ impl<'a, P: Address> Log<'a, P> {
         let name = Profile::decode(id, &metadata).name;
         let (winner, loser) = (&winner.addr, &loser.addr);
         if id == me && addr.as_ref() != Some(winner) {
-            tracing::error!("another live member is also named {name}; {winner} started later and keeps the name");
+            error!("another live member is also named {name}; {winner} started later and keeps the name");
             let error = Error::new(
                 ErrorKind::Namesake,
                 format!("another live member bears this one's name: {winner} keeps it"),
             );
             *lock(&self.shared.fault) = Some(error.hint("give each member its own name and its own data directory"));
         } else {
-            tracing::warn!("two live members have the name {name}: {winner} keeps it, and {loser} will stop");
+            warn!("two live members have the name {name}: {winner} keeps it, and {loser} will stop");
         }
     }
 
@@ -179,7 +177,7 @@ impl<'a, P: Address> Log<'a, P> {
             former.map(|former| Profile::decode(former.id, former.metadata).name)
         });
         if let Some(former) = former {
-            tracing::warn!(
+            warn!(
                 "{name} has the address {} of {former}, a failed member; if it came from another cluster, the two \
                  have merged; --cluster LABEL keeps clusters apart",
                 event.addr
@@ -194,26 +192,26 @@ impl<'a, P: Address> Log<'a, P> {
         let (name, addr) = (Profile::decode(event.id, &metadata).name, &event.addr);
         match event.change {
             MemberChange::Up | MemberChange::Updated if metadata.is_empty() => {
-                tracing::debug!("{name} at {addr} is up");
+                debug!("{name} at {addr} is up");
             }
             MemberChange::Up | MemberChange::Updated if self.announced.insert(event.id) => {
-                tracing::info!("{name} at {addr} is up");
+                info!("{name} at {addr} is up");
                 self.replaced(event, &name);
             }
             MemberChange::Down => {
                 self.announced.remove(&event.id);
-                tracing::warn!("{name} at {addr} is down");
+                warn!("{name} at {addr} is down");
             }
             MemberChange::Left => {
                 self.announced.remove(&event.id);
-                tracing::info!("{name} at {addr} has left");
+                info!("{name} at {addr} has left");
             }
             MemberChange::Flapping => {
                 self.announced.insert(event.id);
-                tracing::warn!("{name} at {addr} is up, but flapping: it failed and came back several times");
+                warn!("{name} at {addr} is up, but flapping: it failed and came back several times");
             }
-            MemberChange::Suspect => tracing::debug!("{name} at {addr} is suspected"),
-            _ => tracing::debug!("{name} at {addr} was updated"),
+            MemberChange::Suspect => debug!("{name} at {addr} is suspected"),
+            _ => debug!("{name} at {addr} was updated"),
         }
     }
 }

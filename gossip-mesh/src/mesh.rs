@@ -40,7 +40,7 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) id: NodeId,
     pub(crate) handle: Handle<P>,
     pub(crate) services: Attached<P, Services<P>>,
-    pub(crate) runtime: Executor,
+    pub(crate) runtime: Arc<Executor>,
     pub(crate) phase: watch::Sender<Phase>,
     /// The reason why the node has ended by itself.
     pub(crate) fault: Mutex<Option<Error>>,
@@ -92,6 +92,7 @@ impl<P: Address> Shared<P> {
                 move |f| services.with(|services, node, now| f(services.committee(), node, now)),
                 runtime.lease_clock(),
             )
+            .cooperating(handle.coop())
         };
         let seen_file = files.as_mut().and_then(Files::take_seen);
         if !matches!(&seen_file, Some(file) if file.was_member()) {
@@ -111,7 +112,7 @@ impl<P: Address> Shared<P> {
             id,
             handle,
             services,
-            runtime,
+            runtime: Arc::new(runtime),
             phase: watch::Sender::new(Phase::Joining),
             fault: Mutex::default(),
             owed: Mutex::default(),
@@ -138,6 +139,12 @@ impl<P: Address> Shared<P> {
     pub(crate) async fn reached(&self, phase: Phase) {
         // The sender lives as long as `self`.
         _ = self.phase.subscribe().wait_for(|now| *now >= phase).await;
+    }
+
+    /// Whether the member has stopped. A runtime that shuts down may drop the member's tasks before that of its node.
+    pub(crate) fn is_closed(&self) -> bool {
+        let phase = *self.phase.borrow();
+        phase >= Phase::Closed || self.handle.is_closed()
     }
 
     pub(crate) fn now(&self) -> Instant {
@@ -186,6 +193,7 @@ impl<P: Address> Mesh<P> {
                 error => Error::of_profile(error.into()),
             })
         })
+        .map_err(|error| self.shared.runtime.explain(error))
     }
 
     /// Returns the contacts (seed nodes), as configured.
@@ -201,6 +209,7 @@ impl<P: Address> Mesh<P> {
 
     /// Sleeps for the given duration on the member's clock. Works on any runtime.
     pub async fn sleep(&self, time: std::time::Duration) {
+        self.shared.runtime.cooperate().await;
         self.shared.runtime.sleep(time).await;
     }
 

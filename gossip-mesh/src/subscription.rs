@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 use futures_lite::{Stream, StreamExt as _, stream};
+use gossip_handle::Coop;
 
 /// A [`Stream`] of changes, messages or responses. It ends no later than when the member stops. Dropping it
 /// unsubscribes.
@@ -23,8 +24,11 @@ pub(crate) trait Source: Send + 'static {
 }
 
 impl<T: 'static> Subscription<T> {
-    pub(crate) fn new(source: impl Source<Item = T>) -> Self {
-        let stream = stream::unfold(source, |mut source| async { Some((source.next().await?, source)) });
+    pub(crate) fn new(coop: &Coop, source: impl Source<Item = T>) -> Self {
+        let stream = stream::unfold((coop.clone(), source), |(coop, mut source)| async {
+            coop.cooperate().await;
+            Some((source.next().await?, (coop, source)))
+        });
         Self { stream: Mutex::new(Box::pin(stream.fuse())) }
     }
 

@@ -3,6 +3,7 @@
 mod agreed;
 mod committee;
 mod errors;
+mod habits;
 mod history;
 mod inbox;
 mod invites;

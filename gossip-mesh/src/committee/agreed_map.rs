@@ -164,7 +164,7 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
     /// # Ok(()) });
     /// ```
     pub fn watch(&self) -> Subscription<Result<Change<Agreed<T>>>> {
-        Subscription::new(Watch::new(self.keys.0.committee(), self.view.clone()))
+        Subscription::new(self.keys.0.handle().coop(), Watch::new(self.keys.0.committee(), self.view.clone()))
     }
 }
 

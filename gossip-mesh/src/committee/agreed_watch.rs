@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use futures_lite::future::or;
 use gossip_committee::registry::{self, ClientNews};
+use gossip_handle::Sweeper;
 use tokio::sync::Notify;
 
 use super::agreed_map::{View, copy_of};
@@ -22,7 +23,10 @@ const MAX_CHANGED: usize = 4096;
 
 /// The watches of a member.
 #[derive(Default)]
-pub(crate) struct Watchers(Mutex<Vec<Weak<Watcher>>>);
+pub(crate) struct Watchers {
+    watchers: Mutex<Vec<Weak<Watcher>>>,
+    sweeper: Mutex<Sweeper>,
+}
 
 struct Watcher {
     prefix: String,
@@ -40,15 +44,15 @@ impl Watchers {
     fn add(&self, prefix: &str) -> Arc<Watcher> {
         let watcher =
             Arc::new(Watcher { prefix: prefix.into(), changed: Mutex::new(Changed::All), reader: Notify::new() });
-        let mut watchers = lock(&self.0);
-        watchers.retain(|watcher| watcher.strong_count() > 0);
+        let mut watchers = lock(&self.watchers);
+        lock(&self.sweeper).sweep_weak(&mut watchers);
         watchers.push(Arc::downgrade(&watcher));
         watcher
     }
 
     /// Marks changed keys, and wakes their readers.
     pub(crate) fn note(&self, news: &ClientNews) {
-        for watcher in lock(&self.0).iter().filter_map(Weak::upgrade) {
+        for watcher in lock(&self.watchers).iter().filter_map(Weak::upgrade) {
             match news {
                 ClientNews::Decided(_, changes) => changes.iter().for_each(|change| watcher.note(change)),
                 ClientNews::Restored => {

@@ -18,7 +18,7 @@ use gossip_committee_handle::{Changes, Claim};
 use gossip_core::NodeId;
 use gossip_member::Profile;
 
-use super::{COMMITTEE_TIMEOUT, Committee, to_mesh_error};
+use super::{COMMITTEE_TIMEOUT, Committee};
 use crate::error::Result;
 use crate::mesh::Mesh;
 use crate::subscription::{Source, Subscription};
@@ -140,7 +140,10 @@ impl<P: Address> Mesh<P> {
     pub fn watch_leader(&self, role: &str) -> Subscription<Option<Leader>> {
         let committee = self.committee();
         let role = Name { kind: Kind::Role, text: role.into() };
-        Subscription::new(LeaderWatch { changes: committee.changes(), committee, role, last_reported: None })
+        Subscription::new(
+            self.handle().coop(),
+            LeaderWatch { changes: committee.changes(), committee, role, last_reported: None },
+        )
     }
 
     /// Claims a lock or role, and waits until it is granted. If the claim ends before it is granted, for example
@@ -149,8 +152,10 @@ impl<P: Address> Mesh<P> {
         let committee = self.committee();
         committee.exists().await?;
         loop {
-            let mut claim =
-                committee.claim(Name { kind, text: name.into() }, String::new()).await.map_err(to_mesh_error)?;
+            let mut claim = committee
+                .claim(Name { kind, text: name.into() }, String::new())
+                .await
+                .map_err(|error| committee.to_error(error))?;
             if let Some(token) = claim.granted().await {
                 return Ok(Lock { claim, token, mesh: self.clone() });
             }
@@ -173,6 +178,7 @@ impl<P: Address> Lock<P> {
     /// [`TIME_TO_STOP`](super::TIME_TO_STOP) of it is left. The command `gossip lock` stops its child process at the
     /// same time before the lease ends. This method is cancel safe.
     pub async fn ending(&mut self) {
+        self.mesh.shared.runtime.cooperate().await;
         loop {
             let time_to_work = self.mesh.with(|services, _, now| services.time_to_work(now));
             if time_to_work.is_zero() || !self.is_held() {

@@ -51,7 +51,7 @@ impl<P: Address> Mesh<P> {
             if committee.inspect(|layer, _| layer.exists()) {
                 return Ok(());
             }
-            match committee.set_members(&ids, Faults::Crashes).await.map_err(to_mesh_error) {
+            match committee.set_members(&ids, Faults::Crashes).await.map_err(|error| committee.to_error(error)) {
                 Err(error) if error.kind == ErrorKind::Conflict => Ok(()),
                 founded => founded,
             }
@@ -108,7 +108,12 @@ impl<P: Address> Committee<P> {
         self.call_with_timeout(timeout, self.force_members(members, faults)).await?;
         // Without a target size this deletes a key that usually does not exist, which is not an error.
         self.decide(&Growth::command(growth), timeout).await?;
-        self.shared.runtime.timeout(timeout, self.seated(members)).await.ok_or_else(unseated)?.map_err(to_mesh_error)
+        self.shared
+            .runtime
+            .timeout(timeout, self.seated(members))
+            .await
+            .ok_or_else(unseated)?
+            .map_err(|error| self.to_error(error))
     }
 
     /// Bootstraps a committee of the given size, or resizes the existing one. The committee then maintains that size
@@ -211,9 +216,10 @@ impl<P: Address> Committee<P> {
     }
 
     pub(super) async fn until(&self, holds: impl Fn(&mut Services<P>, &Node<P>) -> bool) -> Result<()> {
+        self.shared.runtime.cooperate().await;
         while !self.shared.services.with(|services, node, _| holds(services, node)) {
             if self.shared.handle.is_closed() {
-                return Err(to_mesh_error(Refusal::Stopped));
+                return Err(self.to_error(Refusal::Stopped));
             }
             self.shared.runtime.sleep(POLL_PAUSE).await;
         }

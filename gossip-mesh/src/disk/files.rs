@@ -44,7 +44,7 @@ impl Files {
         let wanted = is_binding.then(|| name.clone());
         let (dir, start) = DataDir::open(folder, wanted.as_deref(), || name, unix_ms).map_err(failure)?;
         if start.state_missing {
-            tracing::warn!("the data directory has no snapshot from the previous run; starting without its older keys");
+            warn!("the data directory has no snapshot from the previous run; starting without its older keys");
         }
         let (tasks, saved) = Part::open(folder, TASKS).map_err(failure)?;
         let (committee, logged) = Log::open(folder).map_err(failure)?;
@@ -204,7 +204,7 @@ impl SeenFile {
         let written = write();
         if let (false, Err(error)) = (std::mem::replace(&mut self.has_failed, written.is_err()), written) {
             let path = self.folder.display();
-            tracing::warn!(
+            warn!(
                 "cannot write the list of received messages to {path}, so they may be repeated after a restart: {error}"
             );
         }

@@ -1,5 +1,6 @@
 //! Holds the data directory, and notifies callers when their writes are durable.
 
+pub(crate) mod backlog;
 #[cfg_attr(all(any(unix, windows), feature = "data-dir"), path = "files.rs")]
 #[cfg_attr(not(all(any(unix, windows), feature = "data-dir")), path = "no_files.rs")]
 mod files;
@@ -14,6 +15,7 @@ use tokio::sync::oneshot;
 use crate::lock;
 use crate::mesh::Shared;
 use crate::transport::Address;
+use backlog::Backlog;
 pub(crate) use files::{Files, SeenFile};
 
 /// An open data directory with its content.
@@ -33,11 +35,12 @@ pub(crate) struct Disk {
     files: Mutex<Option<Arc<Files>>>,
     /// Writers whose write is not on disk yet, by its ticket. Locked after the node.
     writers: Mutex<BTreeMap<u64, oneshot::Sender<Saved>>>,
+    pub(crate) backlog: Backlog,
 }
 
 impl Disk {
     pub(crate) fn new(files: Option<Files>) -> Self {
-        Self { files: Mutex::new(files.map(Arc::new)), writers: Mutex::default() }
+        Self { files: Mutex::new(files.map(Arc::new)), writers: Mutex::default(), backlog: Backlog::default() }
     }
 
     pub(crate) fn files(&self) -> Option<Arc<Files>> {
@@ -70,6 +73,11 @@ impl Disk {
 }
 
 impl<P: Address> Shared<P> {
+    /// Returns why writes fail, given the reason that the member sees.
+    pub(crate) fn disk_failure(&self, reason: String) -> String {
+        if self.disk.backlog.is_late(self.runtime.now()) { backlog::REASON.into() } else { reason }
+    }
+
     /// Locks the member, after telling it whether the disk has room.
     pub(crate) fn with_disk_space_checked<R>(&self, f: impl FnOnce(&mut Services<P>, &mut Node<P>, Instant) -> R) -> R {
         let room = self.disk.files().map_or(Ok(()), |files| files.check_room());

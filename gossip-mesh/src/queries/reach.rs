@@ -30,14 +30,15 @@ impl<P: Address> Mesh<P> {
         let _round = {
             // The findings must not come before the caller is known.
             let mut tester = lock(&self.shared.queries.tester);
-            if self.handle().is_closed() {
-                return Err(Error::stopped());
+            if self.shared.is_closed() {
+                return Err(self.shared.runtime.stopped_error());
             }
             let round = self.with(|services, node, now| services.reach().ask(node, now, time)).map_err(refused)?;
             *tester = Some((round, to));
             Round(self, round)
         };
-        findings.await.map_err(|_| Error::stopped())
+        let runtime = &self.shared.runtime;
+        runtime.unless_stalled(time, findings).await.ok_or_else(Error::stalled)?.map_err(|_| runtime.stopped_error())
     }
 }
 

@@ -157,7 +157,7 @@ impl<P: Address> Shared<P> {
         let output = self.runtime.timeout(time_left + GRACE, run.or(closed)).await;
         let output = output.unwrap_or_else(|| Err("the handler took too long".into()));
         if let Err(reason) = &output {
-            tracing::debug!("the handler for {} failed: {reason}", question.name);
+            debug!("the handler for {} failed: {reason}", question.name);
         }
         self.services.with(|services, node, now| services.queries().answer(node, now, question, output));
     }

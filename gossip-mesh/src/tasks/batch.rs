@@ -228,9 +228,11 @@ impl<P: Address> Batch<P> {
         {
             outcomes.extend(updates.into_iter().filter_map(|(id, update)| Some((id, update.safe?))));
         }
-        let stopped = |id| Error {
-            message: format!("the member stopped before all copies of the task {id} were made"),
-            ..Error::interrupted()
+        let stopped = |id| {
+            self.queue.0.runtime.explain(Error {
+                message: format!("the member stopped before all copies of the task {id} were made"),
+                ..Error::interrupted()
+            })
         };
         self.ids.iter().map(|id| outcomes.get(id).cloned().unwrap_or_else(|| Err(stopped(id))).map(|()| *id)).collect()
     }

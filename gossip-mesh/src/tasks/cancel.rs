@@ -18,15 +18,15 @@ impl<P: Address> Queue<P> {
         let (to, outcome) = oneshot::channel();
         {
             let mut clients = lock(&self.0.tasks);
-            if self.0.handle.is_closed() {
-                return Err(Error::stopped());
+            if self.0.is_closed() {
+                return Err(self.0.runtime.stopped_error());
             }
             let cancellers = clients.cancellers.entry(id).or_default();
             cancellers.retain(|canceller| !canceller.is_closed());
             cancellers.push(to);
             self.0.services.with(|services, node, now| services.cancel_task(node, now, id));
         }
-        outcome.await.map_err(|_| Error::interrupted())?.map_err(|error| match error {
+        outcome.await.map_err(|_| self.0.runtime.explain(Error::interrupted()))?.map_err(|error| match error {
             CancelError::NotSaved(reason) => {
                 Error::new(ErrorKind::Disk, format!("the cancellation of the task {id} is not on this disk: {reason}"))
                     .hint(

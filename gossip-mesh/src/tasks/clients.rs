@@ -241,7 +241,7 @@ impl<P: Address> Queue<P> {
         };
         let stop = if is_planned { Tasks::give_back } else { Tasks::stop_work };
         if let Err(error) = self.with(|tasks, node, now| stop(tasks, node, now, seat)) {
-            tracing::warn!("cannot withdraw this member's worker advertisement: {error}");
+            warn!("cannot withdraw this member's worker advertisement: {error}");
         }
     }
 
@@ -254,6 +254,7 @@ impl<P: Address> Queue<P> {
     /// Fetches a task's record from its owner. Returns `false` if no other member has to be asked, as when this one is
     /// the owner. If no response comes within six seconds, the local record stays as it is.
     pub async fn fetch(&self, id: TaskId) -> bool {
+        self.0.runtime.cooperate().await;
         let mut changes = self.watch(id);
         if !self.with(|tasks, node, now| tasks.fetch(node, now, id)) {
             return false;

@@ -72,7 +72,7 @@ impl Drop for RunGuard {
         let mut stage = lock(&self.0.stage);
         *stage = if *stage == Stage::OnThread { Stage::Stuck } else { Stage::Over };
         if *stage == Stage::Stuck {
-            tracing::info!(
+            info!(
                 "a task attempt has ended, but its blocking handler is still running; the worker has one fewer slot \
                  until the handler returns"
             );

@@ -141,7 +141,7 @@ impl<P: Address> Queue<P> {
     /// Returns whether the seat exists.
     fn report_load(&self, seat: u64, load: u8, limit: u8) -> bool {
         let reported = self.with(|tasks, node, now| tasks.handle_load(node, now, seat, load, limit));
-        reported.inspect_err(|error| tracing::warn!("cannot advertise the load of a worker: {error}")) != Ok(None)
+        reported.inspect_err(|error| warn!("cannot advertise the load of a worker: {error}")) != Ok(None)
     }
 }
 

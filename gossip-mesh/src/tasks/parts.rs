@@ -57,6 +57,7 @@ impl<P: Address> Parts<P> {
     /// Waits for the next part. Returns `None` once no more can come. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Part> {
         let Submitted { mesh, id, .. } = &self.task;
+        mesh.shared.runtime.cooperate().await;
         loop {
             let (part, has_ended) = mesh
                 .task_queue()

@@ -42,7 +42,7 @@ impl<P: Address> Queue<P> {
     pub fn close_pool(&self, pool: u64) {
         lock(&self.0.tasks).pools.remove(&pool);
         if let Err(error) = self.with(|tasks, node, now| tasks.close_pool(node, now, pool)) {
-            tracing::warn!("cannot withdraw this member's worker advertisement: {error}");
+            warn!("cannot withdraw this member's worker advertisement: {error}");
         }
     }
 
@@ -72,7 +72,7 @@ impl<P: Address> Queue<P> {
 
     fn report_pool_load(&self, pool: u64, load: u8) {
         if let Err(error) = self.with(|tasks, node, now| tasks.handle_pool_load(node, now, pool, load)) {
-            tracing::warn!("cannot advertise the load of a worker: {error}");
+            warn!("cannot advertise the load of a worker: {error}");
         }
     }
 }

@@ -256,12 +256,12 @@ impl<P: Address> Runner<P> {
         drop(guard);
 
         if matches!(output, Err(Failure::NoRuntime)) {
-            tracing::warn!("removing a worker because its runtime has shut down");
+            warn!("removing a worker because its runtime has shut down");
             return queue.stop_work(seat);
         }
         let output = output.map_err(|failure| failure.describe("worker"));
         if let Err(reason) = &output {
-            tracing::debug!("attempt {attempt} of the task {id} failed: {reason}");
+            debug!("attempt {attempt} of the task {id} failed: {reason}");
         }
         queue.end_all(&[(run, output.as_deref().map_err(String::as_str))]).await;
     }

@@ -2,9 +2,15 @@
 //!
 //! A [`Transport`] opens its sockets, gets the node from [`Start::open`], and runs it with a [`Driver`].
 
+#[cfg(any(feature = "tokio", feature = "smol", feature = "libp2p", feature = "testing"))]
+mod blocking_pool;
 #[cfg(any(feature = "tokio", feature = "smol"))]
 mod own_thread;
 mod runtime;
+#[cfg(feature = "smol")]
+mod smol_runtime;
+#[cfg(any(feature = "tokio", feature = "libp2p", feature = "testing"))]
+mod tokio_runtime;
 mod udp;
 
 use std::fmt::Display;
@@ -20,9 +26,9 @@ use crate::mesh::Mesh;
 pub use crate::start::{Layers, Ready, Start};
 #[cfg(any(feature = "tokio", feature = "smol"))]
 pub(crate) use own_thread::OwnThread;
-#[cfg(any(feature = "tokio", feature = "libp2p", feature = "testing"))]
-pub use runtime::Tokio;
 pub use runtime::{Runtime, Work};
+#[cfg(any(feature = "tokio", feature = "libp2p", feature = "testing"))]
+pub use tokio_runtime::Tokio;
 pub use udp::{Contact, DEFAULT_PORT, Udp, parse_address};
 
 /// The address of a member in a transport.
