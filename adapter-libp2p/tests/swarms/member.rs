@@ -82,23 +82,32 @@ pub(super) struct Member {
 }
 
 impl Settings {
-    pub(super) async fn start(self) -> Member {
-        let Self { key, config, address, limit, can_freeze } = self;
+    /// Creates a swarm that does not listen, and that the caller has to poll.
+    pub(super) fn into_swarm(self) -> Swarm<Protocols> {
+        let Self { key, config, limit, can_freeze, .. } = self;
         let peer = key.public().to_peer_id();
         let protocols = Protocols {
             limits: connection_limits::Behaviour::new(ConnectionLimits::default().with_max_established(limit)),
             streams: libp2p_stream::Behaviour::new(),
             gossip: Behaviour::new(peer, config).unwrap(),
         };
-        let handle = protocols.gossip.handle().clone();
-        let streams = protocols.streams.new_control();
 
         let transport = MemoryTransport::new().upgrade(Version::V1).authenticate(plaintext::Config::new(&key));
         let transport = transport.multiplex(yamux::Config::default()).boxed();
         let config = if can_freeze { swarm::Config::without_executor() } else { swarm::Config::with_tokio_executor() };
         // The swarm closes no connection during a test.
         let config = config.with_idle_connection_timeout(Duration::from_secs(600));
-        let mut swarm = Swarm::new(transport, protocols, peer, config);
+        Swarm::new(transport, protocols, peer, config)
+    }
+
+    pub(super) async fn start(self) -> Member {
+        let key = self.key.clone();
+        let address = self.address.clone();
+        let mut swarm = self.into_swarm();
+        let peer = *swarm.local_peer_id();
+        let handle = swarm.behaviour().gossip.handle().clone();
+        let streams = swarm.behaviour().streams.new_control();
+
         let listener = swarm.listen_on(address.clone()).unwrap();
         while !matches!(swarm.select_next_some().await, SwarmEvent::NewListenAddr { .. }) {}
 

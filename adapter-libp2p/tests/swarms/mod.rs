@@ -6,3 +6,4 @@ mod contacts;
 mod identities;
 mod member;
 mod restarts;
+mod swarm_loop;

@@ -1,0 +1,125 @@
+//! Runs the node whenever the swarm polls the behaviour, and passes its events and actions to the swarm.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use futures_core::Stream as _;
+use gossip_core::Lane;
+use libp2p_swarm::ToSwarm;
+
+use super::{Behaviour, IDLE};
+use crate::event::{Action, Event};
+use crate::packets::{fill, receive};
+use crate::peer::Libp2pPeer;
+
+/// Minimum timer delay, matching the resolution of runtime timers.
+const RESOLUTION: Duration = Duration::from_millis(1);
+
+impl Behaviour {
+    /// Returns the time until which the node's events are held back, so that the swarm reads its connections.
+    pub(super) fn pause_events(&mut self, cx: &Context<'_>) -> Option<Instant> {
+        let until = self.pacer.handle_poll(Instant::now(), !self.received.is_empty())?;
+        // No-op wakers, such as that of `now_or_never`, have no data. Their callers would mistake a pause for the end.
+        let is_draining = cx.waker().data().is_null();
+        // Reading further ahead would overflow the queue, or slow all publishers down to the pace of this loop.
+        (!is_draining && !self.events.is_far_behind()).then_some(until)
+    }
+
+    pub(super) fn poll_action(&mut self, cx: &mut Context<'_>, paused_until: Option<Instant>) -> Poll<Action> {
+        let mut turned = false;
+        loop {
+            let now = Instant::now();
+            let held_until = self.new_listeners.hold_until(now);
+            let for_links = || if held_until.is_none() { self.links.poll_action(now) } else { None };
+            if let Some(action) = self.actions.pop_front().or_else(for_links) {
+                return Poll::Ready(action);
+            }
+            if let Some(event) = self.contacts.events.pop_front() {
+                return Poll::Ready(ToSwarm::GenerateEvent(event));
+            }
+            if paused_until.is_none()
+                && let Some(event) = self.next_event(cx)
+            {
+                self.share_addresses(&event);
+                return Poll::Ready(ToSwarm::GenerateEvent(Event::Node(event)));
+            }
+
+            let deadline = held_until.or(self.links.poll_timeout()).into_iter().chain(paused_until).min();
+            if let Some(deadline) = deadline.filter(|deadline| *deadline < self.timer_at) {
+                self.wake_by(deadline);
+            }
+            self.needs_turn |= self.driver.as_mut().is_some_and(|driver| driver.poll_wake(cx).is_ready());
+            self.needs_turn |= !self.links.unreached.is_empty();
+            self.needs_turn |= Pin::new(&mut self.timer).poll(cx).is_ready();
+            if !self.needs_turn && self.received.is_empty() && self.unreached.is_empty() {
+                return Poll::Pending;
+            }
+            if turned {
+                // Let the connections take the queued packets, and other tasks run, before the next turn.
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            self.turn();
+            turned = true;
+        }
+    }
+
+    fn next_event(&mut self, cx: &mut Context<'_>) -> Option<gossip_core::Event<Libp2pPeer>> {
+        // A stream may yield although events are waiting, so it is polled only to register the waker.
+        self.events.try_recv().or_else(|| match Pin::new(&mut self.events).poll_next(cx) {
+            Poll::Ready(event) => event,
+            Poll::Pending => None,
+        })
+    }
+
+    /// Passes on received packets, runs due timers and takes packets to send.
+    fn turn(&mut self) {
+        if self.weights.are_stale {
+            self.weights.update(&self.handle, self.links.preferred(Instant::now()));
+        }
+        let Self { driver, received, unreached, links, settings, buffer, .. } = self;
+        unreached.extend(links.unreached.drain(..).map(|peer| (peer, Lane::Datagram)));
+        let Some(driver) = driver else {
+            received.clear();
+            unreached.clear();
+            self.needs_turn = false;
+            return self.wake_by(Instant::now() + IDLE);
+        };
+
+        let mut lookups = Vec::new();
+        let (more, deadline) = driver.turn(|turn| {
+            received.drain(..).for_each(|received| receive(turn, received, settings));
+            for (peer, lane) in unreached.drain(..) {
+                match lane {
+                    Lane::Datagram => turn.handle_unreachable(&peer),
+                    Lane::Stream => turn.handle_no_stream(&peer),
+                }
+            }
+            turn.handle_timeout();
+            lookups.extend(std::iter::from_fn(|| turn.poll_lookup()));
+            let mut more = false;
+            for lane in [Lane::Datagram, Lane::Stream] {
+                more |= fill(turn, lane, links, buffer);
+            }
+            (more, turn.deadline())
+        });
+        for contact in lookups {
+            self.contacts.resolve(&mut self.links, contact);
+        }
+        self.needs_turn = more;
+        // Dropping the driver ends all streams. The connections still send the queued packets.
+        self.driver.take_if(|driver| !more && driver.has_left());
+        self.wake_by(deadline.unwrap_or_else(|| Instant::now() + IDLE));
+    }
+
+    fn wake_by(&mut self, deadline: Instant) {
+        // Each reset wakes the timer thread, so reset only a timer that would fire too late. An early one is harmless.
+        let now = Instant::now();
+        let deadline = deadline.max(now + RESOLUTION);
+        if deadline < self.timer_at || self.timer_at <= now {
+            self.timer.reset(deadline - now);
+            self.timer_at = deadline;
+        }
+    }
+}
