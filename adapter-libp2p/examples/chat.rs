@@ -8,8 +8,8 @@
 use std::error::Error;
 
 use futures_util::StreamExt as _;
-use gossip_adapter_libp2p::{Behaviour, Config, Event};
-use gossip_core::Event::{Broadcast, Members};
+use gossip_adapter_libp2p::{Behaviour, Config, Event, Libp2pPeer, Topic};
+use gossip_core::Event::Members;
 use libp2p::swarm::SwarmEvent;
 use libp2p::{SwarmBuilder, noise, tcp, yamux};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -27,6 +27,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
 
     let cluster = swarm.behaviour().handle().clone();
+    tokio::spawn(print_messages(cluster.topic(b"chat")?));
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let mut typing = true;
     loop {
@@ -37,9 +38,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
                     for member in changes {
                         println!("* {}: {:?}", member.addr, member.change);
                     }
-                }
-                SwarmEvent::Behaviour(Event::Node(Broadcast(message))) => {
-                    println!("{}> {}", message.id.origin, String::from_utf8_lossy(message.payload()));
                 }
                 SwarmEvent::Behaviour(Event::JoinFailed { contact, reason }) => println!("cannot join {contact}: {reason}"),
                 _ => {}
@@ -59,4 +57,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
         () = async { while swarm.next().await.is_some() {} } => {}
     }
     Ok(())
+}
+
+/// Runs in a task of its own, because the member cannot respond to probes while the swarm loop handles a message.
+async fn print_messages(mut topic: Topic<Libp2pPeer>) {
+    while let Some(message) = topic.recv().await {
+        match message {
+            Ok(message) => println!("{}> {}", message.id.origin, String::from_utf8_lossy(message.payload())),
+            Err(lagged) => println!("* {lagged}"),
+        }
+    }
 }
