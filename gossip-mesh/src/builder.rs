@@ -181,7 +181,7 @@ impl<T: Transport> Builder<T> {
     }
 
     /// Sets how many bytes per second this member relays for others that cannot reach each other. With 0 it relays
-    /// nothing, and still uses relays itself. Defaults to 16 MiB.
+    /// nothing, and still uses relays itself. Defaults to 16 MiB. Members on libp2p never relay.
     pub fn relay_limit(mut self, bytes_per_second: u64) -> Self {
         self.wishes.relay_limit = bytes_per_second;
         self

@@ -5,5 +5,6 @@ mod budget;
 mod contacts;
 mod identities;
 mod member;
+mod relaying;
 mod restarts;
 mod swarm_loop;
