@@ -3,6 +3,9 @@ use libp2p_swarm::dial_opts::DialOpts;
 
 use super::*;
 
+mod recovery;
+mod relays;
+
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -42,13 +45,17 @@ impl Bench {
     fn with_peers(budget: Option<usize>, count: u8) -> Self {
         let mut bench = Self::new(budget);
         for number in 0..count {
-            bench.links.handle_connected(bench.now, peer(number), id(number));
+            bench.connect(number, id(number));
             bench.links.handle_received(bench.now, id(number));
             bench.now += MS;
         }
         bench.steps();
         bench.now += 10 * SECOND;
         bench
+    }
+
+    fn connect(&mut self, to: u8, id: ConnectionId) {
+        self.links.handle_connected(self.now, peer(to), id, false);
     }
 
     fn send(&mut self, to: u8) {
@@ -88,7 +95,7 @@ fn a_peer_is_dialled_once_and_its_oldest_packets_are_dropped() {
     for (lane, packet) in [(Lane::Datagram, b"b"), (Lane::Datagram, b"c"), (Lane::Stream, b"d"), (Lane::Stream, b"e")] {
         bench.links.send(bench.now, peer(0), lane, packet);
     }
-    bench.links.handle_connected(bench.now, peer(0), dial);
+    bench.connect(0, dial);
     assert_eq!(bench.steps(), [Step::Send(dial)]);
     let outbox = &bench.links.links[&peer(0)].outbox;
     assert_eq!([Lane::Datagram, Lane::Datagram, Lane::Stream].map(|lane| outbox.pop(lane).unwrap()), ["b", "c", "e"]);
@@ -100,7 +107,7 @@ fn a_peer_is_dialled_once_and_its_oldest_packets_are_dropped() {
 fn packets_move_to_another_connection_and_after_an_idle_one_to_a_new_one() {
     for (ending, is_lost) in [(Ending::Idle, false), (Ending::Local, true), (Ending::Remote, true)] {
         let mut bench = Bench::with_peers(None, 1);
-        bench.links.handle_connected(bench.now, peer(0), id(1));
+        bench.connect(0, id(1));
         bench.send(0);
         bench.links.handle_closed(bench.now, id(0), ending);
         assert_eq!(bench.steps(), [Step::Send(id(1))]);
@@ -115,7 +122,7 @@ fn packets_move_to_another_connection_and_after_an_idle_one_to_a_new_one() {
 #[test]
 fn the_connection_that_receives_sends_and_two_working_ones_do_not_alternate() {
     let mut bench = Bench::with_peers(None, 1);
-    bench.links.handle_connected(bench.now, peer(0), id(1));
+    bench.connect(0, id(1));
     for number in [0, 1, 0, 1, 0] {
         bench.links.handle_received(bench.now, id(number));
     }
@@ -158,7 +165,7 @@ fn packets_wait_a_few_seconds_for_a_peer_without_room() {
         assert!(bench.links.awaits(peer(0)));
         bench.now = bench.links.poll_timeout().unwrap();
         if let Some(dial) = bench.dial() {
-            bench.links.handle_connected(bench.now, peer(0), dial);
+            bench.connect(0, dial);
             bench.links.handle_closed(bench.now, dial, Ending::Remote);
         }
     }
@@ -223,8 +230,8 @@ fn after_a_collision_only_one_end_redials_within_a_round_trip() {
         let mut bench = Bench::new(None);
         bench.send(0);
         let dial = bench.dial().unwrap();
-        bench.links.handle_connected(bench.now, peer(0), id(0));
-        bench.links.handle_denied(peer(0), collision);
+        bench.connect(0, id(0));
+        bench.links.handle_denied(bench.now, peer(0), collision);
         bench.links.handle_dial_failure(bench.now, Some(peer(0)), dial, DialFault::Busy);
         bench.links.handle_closed(bench.now, id(0), Ending::Remote);
 
@@ -238,14 +245,14 @@ fn after_a_collision_only_one_end_redials_within_a_round_trip() {
 #[test]
 fn a_denied_connection_makes_the_existing_one_prove_that_it_works() {
     let mut bench = Bench::with_peers(None, 1);
-    bench.links.handle_denied(peer(0), Collision::Redial);
+    bench.links.handle_denied(bench.now, peer(0), Collision::Redial);
     assert_eq!(bench.steps(), [Step::Check(id(0))]);
 }
 
 #[test]
 fn without_replies_the_first_connection_to_pass_its_check_takes_over() {
     let mut bench = Bench::with_peers(None, 1);
-    (1..3).for_each(|number| bench.links.handle_connected(bench.now, peer(0), id(number)));
+    (1..3).for_each(|number| bench.connect(0, id(number)));
     for has_replies in [true, false] {
         for _ in 0..3 {
             assert_eq!(bench.steps(), []);
@@ -267,14 +274,14 @@ fn without_replies_the_first_connection_to_pass_its_check_takes_over() {
 fn a_lookup_is_closed_only_if_another_connection_will_stay() {
     for is_in_use in [true, false] {
         let mut bench = Bench::new(None);
-        bench.links.handle_connected(bench.now, peer(0), id(0));
+        bench.connect(0, id(0));
         if is_in_use {
             bench.links.handle_received(bench.now, id(0));
         }
         for is_spare in [is_in_use, true] {
             let lookup = bench.look_up();
             bench.steps();
-            bench.links.handle_connected(bench.now, peer(0), lookup);
+            bench.connect(0, lookup);
             bench.links.close_if_spare(peer(0), lookup);
             assert_eq!(bench.steps() == [Step::Close(lookup)], is_spare);
         }

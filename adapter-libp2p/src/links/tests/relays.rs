@@ -1,0 +1,52 @@
+//! Circuits through a relay.
+
+use super::*;
+
+const CIRCUIT: u8 = 0;
+const DIRECT: u8 = 1;
+
+/// Returns a peer whose circuit has been joined by a direct connection.
+fn upgraded() -> Bench {
+    let mut bench = Bench::new(None);
+    bench.links.handle_connected(bench.now, peer(0), id(CIRCUIT), true);
+    bench.links.handle_received(bench.now, id(CIRCUIT));
+    bench.connect(0, id(DIRECT));
+    assert_eq!(bench.steps(), [Step::Send(id(CIRCUIT)), Step::Send(id(DIRECT))]);
+    bench
+}
+
+#[test]
+fn packets_stay_on_a_direct_connection_that_works() {
+    let mut bench = upgraded();
+    bench.links.handle_received(bench.now, id(CIRCUIT));
+    bench.links.handle_alive(id(DIRECT));
+    bench.links.handle_alive(id(CIRCUIT));
+    assert_eq!(bench.steps(), [DIRECT, CIRCUIT].map(|number| Step::Check(id(number))));
+}
+
+#[test]
+fn a_circuit_takes_over_only_while_the_direct_connection_is_silent() {
+    let mut bench = upgraded();
+    bench.send_unanswered(0);
+    bench.links.handle_alive(id(CIRCUIT));
+    assert_eq!(bench.steps(), [Step::Send(id(CIRCUIT))]);
+    bench.links.handle_alive(id(DIRECT));
+    assert_eq!(bench.steps(), [Step::Send(id(DIRECT))]);
+}
+
+#[test]
+fn a_peer_that_restarts_behind_a_circuit_gets_its_reply_after_one_check() {
+    let mut bench = upgraded();
+    bench.links.handle_connected(bench.now, peer(0), id(2), true);
+    bench.links.handle_received(bench.now, id(2));
+    assert!(bench.steps().contains(&Step::Check(id(2))));
+    bench.links.handle_alive(id(2));
+    assert_eq!(bench.steps(), [Step::Send(id(2))]);
+}
+
+#[test]
+fn a_direct_lookup_is_not_closed_in_favour_of_a_circuit() {
+    let mut bench = upgraded();
+    bench.links.close_if_spare(peer(0), id(DIRECT));
+    assert_eq!(bench.steps(), []);
+}
