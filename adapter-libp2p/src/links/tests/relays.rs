@@ -50,3 +50,20 @@ fn a_direct_lookup_is_not_closed_in_favour_of_a_circuit() {
     bench.links.close_if_spare(peer(0), id(DIRECT));
     assert_eq!(bench.steps(), []);
 }
+
+#[test]
+fn only_a_new_generation_or_address_clears_the_backoff() {
+    let mut bench = Bench::new(None);
+    let mut is_dialled_after = |generation, address: &str| {
+        bench.send(0);
+        bench.links.handle_announcement(bench.now, peer(0), generation, &[address.parse().unwrap()]);
+        let dial = bench.dial();
+        dial.inspect(|dial| bench.links.handle_dial_failure(bench.now, Some(peer(0)), *dial, DialFault::Unreachable))
+            .is_some()
+    };
+    assert!(is_dialled_after(1, "/memory/1"));
+    assert!(!is_dialled_after(1, "/memory/1"));
+    assert!(is_dialled_after(2, "/memory/1"));
+    assert!(is_dialled_after(2, "/memory/2"));
+    assert!(!is_dialled_after(2, "/memory/2"));
+}
