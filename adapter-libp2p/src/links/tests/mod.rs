@@ -2,12 +2,15 @@ use libp2p_identity::PeerId;
 use libp2p_swarm::dial_opts::DialOpts;
 
 use super::*;
+use crate::limits::Limit;
 
+mod outsiders;
 mod recovery;
 mod relays;
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
+const DIRECT_DIAL: Opening = Opening { endpoint: Endpoint::Dialer, is_relayed: false, is_member: true };
 
 fn peer(number: u8) -> Libp2pPeer {
     PeerId::from_bytes(&[0, 1, number]).unwrap().try_into().unwrap()
@@ -55,7 +58,7 @@ impl Bench {
     }
 
     fn connect(&mut self, to: u8, id: ConnectionId) {
-        self.links.handle_connected(self.now, peer(to), id, false);
+        self.links.handle_connected(self.now, peer(to), id, DIRECT_DIAL);
     }
 
     fn send(&mut self, to: u8) {
@@ -220,7 +223,7 @@ fn dials_that_hang_do_not_block_others() {
 fn nothing_is_closed_without_a_budget_until_the_swarm_denies_a_connection() {
     let mut bench = Bench::with_peers(None, 8);
     assert_eq!(bench.steps(), []);
-    bench.links.handle_swarm_limit(bench.now, 8);
+    bench.links.handle_swarm_limit(bench.now, Limit { max: 8, direction: None }, peer(9), true);
     assert_eq!(bench.steps(), [Step::Evict(id(0)), Step::Evict(id(1))]);
 }
 

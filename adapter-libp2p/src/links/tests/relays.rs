@@ -4,11 +4,12 @@ use super::*;
 
 const CIRCUIT: u8 = 0;
 const DIRECT: u8 = 1;
+const RELAYED_DIAL: Opening = Opening { is_relayed: true, ..DIRECT_DIAL };
 
 /// Returns a peer whose circuit has been joined by a direct connection.
 fn upgraded() -> Bench {
     let mut bench = Bench::new(None);
-    bench.links.handle_connected(bench.now, peer(0), id(CIRCUIT), true);
+    bench.links.handle_connected(bench.now, peer(0), id(CIRCUIT), RELAYED_DIAL);
     bench.links.handle_received(bench.now, id(CIRCUIT));
     bench.connect(0, id(DIRECT));
     assert_eq!(bench.steps(), [Step::Send(id(CIRCUIT)), Step::Send(id(DIRECT))]);
@@ -37,7 +38,7 @@ fn a_circuit_takes_over_only_while_the_direct_connection_is_silent() {
 #[test]
 fn a_peer_that_restarts_behind_a_circuit_gets_its_reply_after_one_check() {
     let mut bench = upgraded();
-    bench.links.handle_connected(bench.now, peer(0), id(2), true);
+    bench.links.handle_connected(bench.now, peer(0), id(2), RELAYED_DIAL);
     bench.links.handle_received(bench.now, id(2));
     assert!(bench.steps().contains(&Step::Check(id(2))));
     bench.links.handle_alive(id(2));
