@@ -17,8 +17,8 @@ const RESERVATION_LIFETIME: Duration = Duration::from_secs(660);
 const MAX_RESERVED: usize = 12;
 /// The limit divided by this number is never reserved.
 const OUTSIDER_DIVISOR: usize = 4;
-/// Number of probe intervals for which a slot is kept free for a denied peer that may want to join.
-const JOIN_INTERVALS: u32 = 5;
+/// Number of probe intervals for which a slot is kept free for a denied peer. It covers the presets' dial backoff.
+const SPARE_INTERVALS: u32 = 5;
 /// If most denied peers are probably outsiders, a slot is freed only this often, so that a newcomer can still join.
 const TRIAL_INTERVAL: Duration = Duration::from_secs(30);
 /// Maximum number of remembered strangers.
@@ -62,8 +62,7 @@ impl SwarmLimit {
         let spare_time = match denied {
             Denied::Outsider => return,
             Denied::Unknown if is_probably_outsider && !self.start_trial(now) => return,
-            Denied::Unknown => probe_interval * JOIN_INTERVALS,
-            Denied::Member => probe_interval,
+            Denied::Member | Denied::Unknown => probe_interval * SPARE_INTERVALS,
             Denied::Connected => Duration::ZERO,
         };
         self.enforced = Some((limit.max, now + LIFETIME));

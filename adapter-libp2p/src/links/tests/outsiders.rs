@@ -134,3 +134,17 @@ fn a_limit_of_outgoing_connections_reserves_nothing() {
     bench.links.handle_swarm_limit(bench.now, limit, peer(0), true);
     assert!(!bench.links.displaces_members(bench.now, peer(LATECOMER), false));
 }
+
+#[test]
+fn no_member_is_evicted_to_retry_a_dead_one() {
+    let mut bench = Bench::crowded(None, true);
+    bench.links.admission.allow(peer(LATECOMER).into());
+    bench.steps();
+    for _ in 0..3 {
+        bench.send(LATECOMER);
+        let [Step::Dial(dial)] = bench.steps()[..] else { panic!("not just a dial") };
+        bench.links.handle_dial_failure(bench.now, Some(peer(LATECOMER)), dial, DialFault::Unreachable);
+        bench.links.handle_swarm_limit(bench.now, LIMIT, peer(0), true);
+        bench.now += 4 * SECOND;
+    }
+}
