@@ -1,10 +1,12 @@
 //! An in-memory network with delay, on which connections can be cut or hang.
+//!
+//! An address that contains `/p2p-circuit` leads to the same host, but both ends see a relayed connection.
 
 use std::collections::HashMap;
 use std::future::pending;
 use std::io;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -12,6 +14,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, Ready, ready};
 use futures_util::{AsyncRead, AsyncWrite, FutureExt as _};
 use libp2p::core::transport::{DialOpts, ListenerId, TransportEvent};
+use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, Transport, TransportError};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
@@ -78,6 +81,8 @@ impl Network {
         let [(to_dialler, at_dialler), (to_listener, at_listener)] = [(); 2].map(|()| mpsc::unbounded_channel());
         let wire = Arc::new(Wire {
             hosts: [from, to],
+            is_relayed: address.iter().any(|part| part == Protocol::P2pCircuit),
+            bytes: AtomicUsize::new(0),
             delay,
             towards: [to_dialler, to_listener],
             used: Mutex::new(Instant::now()),
@@ -100,6 +105,8 @@ type Segment = (Instant, Vec<u8>);
 /// A connection between two hosts.
 pub(super) struct Wire {
     hosts: [usize; 2],
+    pub(super) is_relayed: bool,
+    bytes: AtomicUsize,
     delay: Duration,
     towards: [mpsc::UnboundedSender<Segment>; 2],
     used: Mutex<Instant>,
@@ -108,6 +115,11 @@ pub(super) struct Wire {
 }
 
 impl Wire {
+    /// Returns the number of bytes sent in both directions.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes.load(Relaxed)
+    }
+
     /// Drops all further bytes without notifying either end.
     pub(super) fn hang(&self) {
         self.is_hung.store(true, Relaxed);
@@ -126,6 +138,7 @@ impl Wire {
     fn send(&self, from: usize, bytes: &[u8]) {
         if !self.is_hung.load(Relaxed) {
             *self.used.lock().unwrap() = Instant::now();
+            self.bytes.fetch_add(bytes.len(), Relaxed);
             _ = self.towards[1 - from].send((Instant::now() + self.delay, bytes.to_vec()));
         }
     }
@@ -231,6 +244,8 @@ impl Transport for Interface {
             return Poll::Ready(TransportEvent::NewAddress { listener_id, listen_addr });
         }
         let Some(socket) = ready!(self.accepted.poll_recv(cx)) else { return Poll::Pending };
+        let circuit = socket.wire.is_relayed.then_some(Protocol::P2pCircuit);
+        let local_addr = local_addr.iter().take(2).chain(circuit).collect();
         let upgrade = ready(Ok(socket));
         Poll::Ready(TransportEvent::Incoming { listener_id, upgrade, local_addr, send_back_addr: Multiaddr::empty() })
     }

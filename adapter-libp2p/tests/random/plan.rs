@@ -6,6 +6,10 @@ use fastrand::Rng;
 
 /// How libp2p's tutorial keeps connections open.
 const ENDLESS: Duration = Duration::from_secs(u64::MAX);
+/// A connection limit that leaves five members no spare slot.
+const TIGHT_LIMIT: u32 = 4;
+/// A connection limit that allows five members two connections per pair, and a spare slot.
+const ROOMY_LIMIT: u32 = 12;
 
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
@@ -25,6 +29,13 @@ pub(super) struct Plan {
     pub(super) silent_contacts: usize,
     /// Whether each member also announces an address that leads to another member.
     pub(super) has_misleading_addresses: bool,
+    /// Number of peers without gossip that connect to the first member once the cluster has formed.
+    pub(super) outsiders: usize,
+    pub(super) has_allow_list: bool,
+    /// Whether the members announce only circuits.
+    pub(super) is_relayed: bool,
+    /// Whether direct messages are sent during the faults.
+    pub(super) has_traffic: bool,
     pub(super) faults: Vec<Step>,
 }
 
@@ -62,7 +73,10 @@ pub(super) enum Fault {
     Disconnect,
     /// The connection in use hangs, while a second one works.
     HangOne,
+    /// All connections between the hosts die without a reset, as when a NAT forgets its mappings.
     HangAll,
+    /// The first host opens a direct connection alongside a circuit, as dcutr does.
+    Upgrade,
     /// The first host restarts. After a power failure, its old connections hang.
     Restart {
         keeps_key: bool,
@@ -97,29 +111,76 @@ impl Plan {
             contacts: pick(rng, &contacts),
             silent_contacts: pick(rng, &[0, 0, 1, 2]),
             has_misleading_addresses: rng.u8(..3) == 0,
+            outsiders: 0,
+            has_allow_list: rng.bool(),
+            is_relayed: false,
+            has_traffic: rng.bool(),
             faults: Vec::new(),
         };
+        match rng.u8(..6) {
+            0 => plan.add_outsiders(rng),
+            1 => plan.add_relay(rng),
+            _ => {}
+        }
+
         // Half of the runs have only faults that justify no verdict.
         let is_gentle = rng.bool();
         plan.faults = (0..rng.usize(..=3)).map(|_| plan.choose_step(rng, is_gentle)).collect();
         plan
     }
 
+    /// Adds more outsiders than the limit allows. The members alone would fit.
+    fn add_outsiders(&mut self, rng: &mut Rng) {
+        self.members = rng.usize(3..=5);
+        self.budget = Some(pick(rng, &[Budget::Gossip, Budget::Swarm]));
+        self.outsiders = ROOMY_LIMIT as usize;
+        self.keep_connections_open();
+    }
+
+    fn add_relay(&mut self, rng: &mut Rng) {
+        self.is_relayed = true;
+        self.budget = None;
+        self.max_per_peer = None;
+        self.max_pending_dials = None;
+        self.contacts = pick(rng, &[Contacts::FirstByAddress, Contacts::FirstByPeerId, Contacts::AllByPeerId]);
+        self.keep_connections_open();
+    }
+
+    fn keep_connections_open(&mut self) {
+        self.swarm_idle_timeout = self.swarm_idle_timeout.max(Duration::from_secs(10));
+        self.gossip_idle_timeout = self.gossip_idle_timeout.max(Duration::from_secs(30));
+    }
+
     fn choose_step(&self, rng: &mut Rng, is_gentle: bool) -> Step {
-        let mut faults = vec![Fault::SimultaneousDials, Fault::Disconnect];
+        let mut faults = vec![Fault::SimultaneousDials, Fault::Disconnect, Fault::HangAll, Fault::HangAll];
+        if self.is_relayed {
+            faults.extend([Fault::Upgrade; 6]);
+        }
         if self.keeps_second_connection() {
             faults.extend([Fault::HangOne; 3]);
         }
         if !is_gentle {
             let restart = Fault::Restart { keeps_key: rng.bool(), loses_power: rng.bool() };
-            faults.extend([Fault::HangAll, Fault::HangAll, restart, restart, restart]);
+            faults.extend([restart; 3]);
         }
-        let first = rng.usize(..self.members);
+        // Outsiders would take all slots of a restarted swarm before its first member connects.
+        let first = rng.usize(usize::from(self.outsiders > 0)..self.members);
         Step {
             fault: pick(rng, &faults),
             hosts: [first, (first + rng.usize(1..self.members)) % self.members],
             pause: Duration::from_millis(rng.u64(..3000)),
         }
+    }
+
+    /// Returns the number of connections that the budget allows.
+    pub(super) fn limit(&self) -> u32 {
+        if self.outsiders > 0 { ROOMY_LIMIT } else { TIGHT_LIMIT }
+    }
+
+    /// Whether connections between members have to close even without a fault.
+    pub(super) fn closes_connections(&self) -> bool {
+        let is_tight = self.budget.is_some() && self.limit() == TIGHT_LIMIT;
+        is_tight || self.gossip_idle_timeout < Duration::from_secs(30)
     }
 
     /// Whether the application can open a second connection to a member, which then stays for a while.
