@@ -1,6 +1,6 @@
 //! Tests of clusters with more members than each may have connections.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
@@ -173,4 +173,44 @@ async fn thirty_two_members_keep_to_a_limit_of_the_swarm() {
 #[ignore = "long: 32 members"]
 async fn thirty_two_members_without_a_budget_connect_to_all() {
     assert!(thirty_two(None, None).await >= 31);
+}
+
+/// Prints the figures of the README. One member joins each second, so that the handshakes do not saturate the machine.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: 100 members"]
+async fn a_hundred_members_join_under_a_limit() {
+    const SIZE: usize = 100;
+    let mut seconds = tokio::time::interval(Duration::from_secs(1));
+    let mut members = vec![settings(Some(12), None).start().await];
+    while members.len() < SIZE {
+        seconds.tick().await;
+        let member = settings(Some(12), None).start().await;
+        member.join(&members[0].address);
+        members.push(member);
+    }
+
+    let last_start = Instant::now();
+    for member in &members {
+        member.until_live(SIZE).await;
+        member.until_all_have_hints().await;
+    }
+    println!("all know each other {:.1?} after the last start", last_start.elapsed());
+    println!("an idle member dials {:.1} times a second", idle(&members, 50).await);
+
+    let mut topics: Vec<_> = members.iter().map(|it| it.handle.topic(b"news").unwrap()).collect();
+    let _inboxes: Vec<_> = members.iter().map(|it| it.handle.inbox(0, SIZE).unwrap()).collect();
+    for from in (0..SIZE).step_by(25) {
+        members[from].handle.publish(b"news", b"hello").unwrap();
+        for (_, topic) in topics.iter_mut().enumerate().filter(|(at, _)| *at != from) {
+            within("a broadcast", topic.recv()).await.unwrap().unwrap();
+        }
+        for batch in members.chunks(5) {
+            send_to_all(&members[from], batch).await;
+        }
+    }
+
+    let peak = members.iter().map(|it| it.record().peak_connections).max().unwrap();
+    let verdicts: usize = members.iter().map(|it| it.record().declared_down).sum();
+    println!("peak {peak}; {verdicts} verdicts");
+    assert!(peak <= 12 && verdicts == 0);
 }
