@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use super::Bulk;
+use super::partners::PartRequest;
 use crate::path::congestion::limit::{Limit, PACKET, QueueSensor};
 use crate::peer::Peer;
 use crate::time::Instant;
@@ -40,8 +41,11 @@ impl Downlink {
         self.limit.on_arrival(PACKET, in_flight * PACKET, self.sensor.has_queue());
     }
 
-    pub(super) fn on_loss(&mut self, now: Instant, asked_at: Instant, in_flight: usize) {
-        self.limit.on_loss(now, asked_at, PACKET, in_flight * PACKET, self.sensor.has_queue());
+    pub(super) fn on_loss(&mut self, now: Instant, lost: &PartRequest, in_flight: usize) {
+        // The window shrinks relative to the load that caused the loss. At the end of a download, the parts that are
+        // still in flight say nothing about that load, because they are only the lost ones.
+        let load = in_flight.max(lost.in_flight as usize);
+        self.limit.on_loss(now, lost.at, PACKET, load * PACKET, self.sensor.has_queue());
     }
 }
 

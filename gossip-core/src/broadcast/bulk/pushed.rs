@@ -112,6 +112,7 @@ impl<P: Peer> Bulk<P> {
                 body: short,
                 part,
                 at: cx.now,
+                in_flight: 0,
                 wait,
                 overtaken: None,
                 pushed: true,
