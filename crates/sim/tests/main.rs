@@ -21,6 +21,7 @@ mod histories;
 mod kv_storms;
 mod lasting_faults;
 mod layers_have_both_lanes;
+mod long_paths_stay_fast;
 mod long_values_arrive;
 mod members_come_and_go;
 mod nat_that_appears_costs_no_verdict;
