@@ -1,7 +1,7 @@
 //! Systems without `sendmmsg` and without an error queue.
 
 use std::io::{self, IoSliceMut};
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use gossip_handle::logging;
 use quinn_udp::{RecvMeta, Transmit, UdpSockRef, UdpSocketState};
@@ -107,6 +107,11 @@ pub(crate) fn is_too_large(error: &io::Error) -> bool {
 
 /// Unsupported: only Linux can allow fragments for a single datagram.
 pub(crate) fn with_fragments(_: &Socket, _: bool, _: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Unsupported, like [`with_fragments`].
+pub(crate) fn send_fragmentable_ipv6(_: &Socket, _: SocketAddr, _: Option<IpAddr>, _: &[u8]) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
