@@ -53,6 +53,19 @@ impl Link {
         Some(frame)
     }
 
+    /// Returns the number of queued bytes.
+    pub(super) fn bytes(&self) -> usize {
+        self.lock().bytes
+    }
+
+    /// Drops the newest frame, if there is one.
+    pub(super) fn drop_newest(&self) {
+        let mut queue = self.lock();
+        let len = queue.frames.pop_back().map_or(0, |frame| frame.len());
+        queue.bytes -= len;
+        self.total.fetch_sub(len, Relaxed);
+    }
+
     /// Closes the queue to new frames. Returns the number of frames dropped.
     pub(super) fn close(&self) -> usize {
         let mut queue = self.lock();

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -106,11 +106,24 @@ impl Links {
                 (Arc::clone(&reservation.link), Some(reservation))
             }
         };
+        self.evict_for(&open, &link, frame.len());
         drop(open);
         if !link.push(frame, self.options.queue_bytes_per_peer, self.options.queue_bytes) {
             self.counters.frames_unqueued.count();
         }
         Ok(reservation)
+    }
+
+    /// Frees space for a frame of `len` bytes if the shared limit is reached, by dropping frames from the longest queues
+    /// (as in RFC 8290, section 4.1). Otherwise a few peers that do not read would block the frames to all others.
+    fn evict_for(&self, open: &Open, link: &Link, len: usize) {
+        while self.queued.load(Relaxed) + len > self.options.queue_bytes {
+            let needed = link.bytes() + len;
+            let longest = open.by_peer.values().flatten().max_by_key(|other| other.bytes());
+            let Some(longest) = longest.filter(|longest| longest.bytes() > needed) else { return };
+            longest.drop_newest();
+            self.counters.frames_unqueued.count();
+        }
     }
 
     /// Reserves an accepted connection whose preamble has arrived.
@@ -229,6 +242,23 @@ impl Drop for Pending {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stalled_peers_leave_queue_capacity_for_the_others() {
+        const FRAME: usize = 64 << 10;
+        let links = Arc::new(Links::new(StreamOptions::default(), Arc::default()));
+        let send = |port: u16| links.send(SocketAddr::from(([127, 0, 0, 1], port)), vec![0; FRAME]).unwrap();
+        let stalled: Vec<Reservation> = (1..=32).flat_map(|port| [port; 20]).filter_map(send).collect();
+        let healthy = send(100).expect("there is no connection yet");
+        for _ in 1..4 {
+            send(100);
+        }
+
+        assert_eq!(healthy.link.bytes(), 4 * FRAME);
+        assert!(stalled.iter().all(|it| it.link.bytes() >= 7 * FRAME), "each keeps a fair share");
+        assert_eq!(links.queued.load(Relaxed), links.options.queue_bytes);
+        assert_eq!(links.counters.read().frames_unqueued, 32 * 20 + 4 - 256);
+    }
 
     #[test]
     fn frames_take_the_connection_of_a_peer_that_has_refused_ours() {

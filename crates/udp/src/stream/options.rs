@@ -41,7 +41,8 @@ pub struct StreamOptions {
     pub bytes_per_second: u64,
     /// Maximum number of bytes queued for one peer. At the limit, new frames are dropped. Defaults to 1 MiB.
     pub queue_bytes_per_peer: usize,
-    /// Maximum number of bytes queued for all peers. At the limit, new frames are dropped. Defaults to 16 MiB.
+    /// Maximum number of bytes queued for all peers. At the limit, the newest frames of the longest queue are dropped.
+    /// Defaults to 16 MiB.
     pub queue_bytes: usize,
 }
 
