@@ -14,6 +14,7 @@ use gossip_collections::SmallVec;
 use super::error::BroadcastError;
 use super::message::{MessageId, SendOptions, StoredMessage};
 use super::{Broadcast, LastSent};
+use crate::config::Config;
 use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -24,6 +25,11 @@ use crate::wire::bulk::{MAX_PARTS, Manifest};
 const MESSAGE_OVERHEAD: usize = 96;
 /// Bytes of a datagram that are reserved for headers when it carries one part of a large payload.
 const PART_OVERHEAD: usize = 48;
+
+/// Returns the length of the parts into which this node splits a large payload.
+pub(super) fn part_len(config: &Config) -> u16 {
+    (config.transport.datagram_mtu - PART_OVERHEAD) as u16
+}
 
 /// The content of a new message.
 #[derive(Clone, Copy)]
@@ -85,7 +91,7 @@ impl<P: Peer> Broadcast<P> {
         topic: &[u8],
         payload: Payload<'_>,
     ) -> Result<MessageId, BroadcastError> {
-        let part_len = (cx.config.transport.datagram_mtu - PART_OVERHEAD) as u16;
+        let part_len = part_len(cx.config);
         let wire_limit = (u64::from(part_len) * u64::from(MAX_PARTS)).min(u32::MAX.into());
         let store_limit = cx.config.broadcast.bulk_bytes / 2;
         let max_bytes = usize::try_from(wire_limit).unwrap_or(usize::MAX).min(store_limit);

@@ -88,6 +88,7 @@ impl<P: Peer> Bulk<P> {
             self.tick_soon(cx);
             return;
         }
+        self.release_idle_sources(cx);
         for row in near {
             self.try_add_source(cx, row);
         }

@@ -227,7 +227,8 @@ impl<P: Peer> Bulk<P> {
             (true, false) => base_timeout(cx) * DOWNLOAD_STALL_TIMEOUTS,
             (false, _) => idle,
         };
-        let mut holders = self.partners.iter().filter(|(slot, _)| body.is_held_by(*slot));
+        let mut holders =
+            self.partners.iter().filter(|(slot, _)| body.is_held_by(*slot) && !body.is_unserved_by(*slot));
         !body.is_complete()
             && cx.now >= body.touched + wait
             && !holders.any(|(_, holder)| cx.now < holder.last_part_at + idle)

@@ -10,7 +10,7 @@
 //! transport, payloads of any size can also be streamed along the tree (`stream`).
 //!
 //! `confirm` and `confirmers` detect when all members have a payload, and `capacity` decides what to evict. `zone`
-//! decides which members download from other zones.
+//! decides which members download from other zones, and `unserved` keeps one stalled download from blocking the rest.
 
 mod admission;
 mod backlog;
@@ -29,6 +29,7 @@ mod payloads;
 mod pushed;
 mod skipped;
 mod stream;
+mod unserved;
 mod upload;
 mod zone;
 
@@ -381,7 +382,7 @@ impl<P: Peer> Bulk<P> {
     /// Cancels the requests to a partner, so that the parts can be requested from others.
     fn release(&mut self, slot: PartnerSlot) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
-        partner.expected = 0;
+        partner.exempt = 0;
         let asked = partner.asked.drain(..).map(|asked| (asked.body, asked.part)).chain(partner.to_get.drain(..));
         for (short, part) in asked {
             if let Some(body) = self.bodies.get_mut(short) {

@@ -105,7 +105,7 @@ impl<P: Peer> Bulk<P> {
         let parts = body.parts();
         body.ask_at = cx.now + push_fallback_delay(cx);
         *body.held_by_mut(slot) = Some(BitSet::full(parts));
-        partner.expected += parts as usize;
+        partner.exempt += parts as usize;
         for part in 0..parts {
             body.asked.insert(part);
             partner.asked.push_back(PartRequest {
@@ -117,6 +117,7 @@ impl<P: Peer> Bulk<P> {
                 overtaken: None,
                 pushed: true,
                 again: false,
+                is_probe: false,
             });
         }
     }
