@@ -31,3 +31,24 @@ fn a_node_that_can_hand_nothing_over_says_goodbye_once_the_time_for_it_is_over()
     }
     assert!(node.join(now, 1).is_err());
 }
+
+#[cfg(feature = "broadcast")]
+#[test]
+fn a_rate_limited_node_whose_socket_is_full_is_not_woken_again_immediately() {
+    let mut config = Config::lan();
+    config.max_bytes_per_second = 10_000;
+    let mut cluster = crate::cluster::Cluster::joined(2, &config);
+    cluster.run(5);
+    let start = cluster.now;
+    let node = cluster.node(2);
+    for _ in 0..50 {
+        node.broadcasts_mut(start).send(b"t", &[0; 1000]).unwrap();
+    }
+    while node.poll_transmit(start, gossip_core::Lane::Datagram, &mut [0; 1200]).is_some() {}
+
+    // The socket is full from here on, so the driver does not poll for packets.
+    while let Some(now) = node.poll_timeout().filter(|due| due.since(start).as_secs() < 10) {
+        node.handle_timeout(now);
+        assert!(node.poll_timeout().is_none_or(|next| next > now), "woken again at {now:?}");
+    }
+}
