@@ -1,4 +1,5 @@
 //! Fuzz target for encrypted (sealed) packets: two members on a network that drops, replays, delays and corrupts them.
+//! The members may also restart.
 
 use std::time::Duration;
 
@@ -42,23 +43,33 @@ pub fn sealed(bytes: &[u8]) {
     }
 }
 
+/// Starts a member. The second one has the first as its contact.
+fn start(now: Instant, at: usize, generation: u64, seed: u8) -> Node<u64> {
+    let key = KeyPair::new(&[at as u8 + 1; 32]);
+    let me = Identity::new(key.id(), generation);
+    let mut node = Node::new(me, at as u64, Config::lan(), [seed; 32], now).expect("a valid preset");
+    node.set_keyring(now, Keyring::parse(&Keyring::line(&[7; 32])).expect("a keyring"));
+    node.set_key_pair(now, key, Roster::default()).expect("its own key pair");
+    if at == 1 {
+        node.join(now, 0).expect("a node takes contacts");
+    }
+    node
+}
+
 impl Pair {
     fn new() -> Self {
         let now = Instant::ZERO;
-        let nodes = [0_u64, 1].map(|at| {
-            let key = KeyPair::new(&[at as u8 + 1; 32]);
-            let me = Identity::new(key.id(), 1);
-            let mut node = Node::new(me, at, Config::lan(), [at as u8; 32], now).expect("a valid preset");
-            node.set_keyring(now, Keyring::parse(&Keyring::line(&[7; 32])).expect("a keyring"));
-            node.set_key_pair(now, key, Roster::default()).expect("its own key pair");
-            node
-        });
-        let mut pair = Self { nodes, now, recorded: Vec::new() };
-        pair.nodes[1].join(now, 0).expect("a node takes contacts");
-        pair
+        let nodes = [0, 1].map(|at| start(now, at, 1, at as u8));
+        Self { nodes, now, recorded: Vec::new() }
     }
 
     fn step(&mut self, input: &mut Input<'_>) {
+        if input.escape() {
+            // The generation may fall or stay the same.
+            let at = input.below(2);
+            self.nodes[at] = start(self.now, at, input.below(4) as u64, input.byte());
+            return;
+        }
         let what = input.byte();
         match what % 8 {
             0 => self.now += Duration::from_millis(input.number().min(60_000)),

@@ -27,6 +27,8 @@ pub(crate) enum SealClass {
     LivenessQuery,
     /// The first join request to a contact.
     FirstJoinRequest,
+    /// A join request that echoes the contact's cookie.
+    JoinRequestWithCookie,
 }
 
 /// The parameters for encrypting one packet.
@@ -154,6 +156,7 @@ impl<P: Peer> Seal<P> {
                 SealClass::ResponseOrVerifiable
                 | SealClass::NeedsTrustedSender
                 | SealClass::IdentityRequest
+                | SealClass::JoinRequestWithCookie
                 | SealClass::JoinResponse => true,
                 SealClass::LivenessQuery => core::mem::take(&mut peer.fresh),
                 SealClass::FirstJoinRequest => false,
@@ -169,9 +172,10 @@ impl<P: Peer> Seal<P> {
             }
         };
         let number = self.pairs.next(seal_cx.table, to.as_ref());
-        // If a joining node has the same identity as an existing member, it is a clone whose sequence numbers have
-        // already been used. Tell it the highest number received, so that it can skip ahead.
-        let original = to.filter(|_| class == SealClass::JoinResponse).and_then(|to| row_of(seal_cx.table, &to));
+        // If the other side of a join has the same identity as a member in the table, it may be a clone or have
+        // restarted with the same generation. Tell it the highest sequence number received, so that it can skip ahead.
+        let is_join = matches!(class, SealClass::JoinResponse | SealClass::JoinRequestWithCookie);
+        let original = to.filter(|_| is_join).and_then(|to| row_of(seal_cx.table, &to));
         SealPlan {
             line,
             from,

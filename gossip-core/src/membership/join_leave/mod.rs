@@ -9,4 +9,6 @@ pub(super) mod join;
 #[cfg(feature = "access")]
 mod key_change;
 pub(super) mod leave;
+#[cfg(feature = "sealed")]
+mod lower_generation;
 pub(super) mod namesake;

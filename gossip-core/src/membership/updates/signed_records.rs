@@ -129,6 +129,10 @@ impl<P: Peer> Membership<P> {
         match section {
             Section::Ping(_) => {
                 self.request_signature(cx, from);
+                // A generation that is not in the table has no pairwise key, so its pings always arrive here.
+                if from.row.is_some_and(|row| cx.table.row(row).member.generation < from.sender.generation) {
+                    self.joining.notice(cx.now, &cx.config.membership, from.sender, from.addr);
+                }
                 self.handle_possible_replay(cx, from, section);
                 // After a partition, a member's pings use the shared cluster key and therefore arrive here. If the
                 // sender was declared down, it must still be notified, or it would stay down.
