@@ -28,6 +28,7 @@ mod nat_that_appears_costs_no_verdict;
 mod no_setting_makes_data_wrong;
 mod nodes_live_through_the_scenario;
 mod payloads_use_the_stream_lane;
+mod random_restarts;
 mod random_tasks;
 mod shared_send_limit;
 mod slow_uplinks_keep_members_alive;
