@@ -148,3 +148,88 @@ fn a_deleted_write_does_not_prolong_a_key_that_was_written_anew() {
     cluster.heal();
     assert_eq!(cluster.each(|node| node.kv().expires_in(SHARED, b"cart").is_some()), [true; 2]);
 }
+
+/// Member `stale` holds a set without a TTL. The other member has deleted it, has forgotten both the deletion and
+/// `stale`, and has written the key again with a TTL of 20 s. Returns just after they have begun to reconnect.
+fn reconnecting_with_a_deleted_set(stale: u64, restarts_writer: bool) -> Cluster {
+    let writer = 3 - stale;
+    let mut cluster = cluster_of(2, None);
+    cluster.insert(stale, "cart", "old", LASTING);
+    cluster.run(1);
+    cluster.cut = |_, _| true;
+    cluster.delete(writer, "cart");
+    cluster.run(30);
+    let now = cluster.now;
+    cluster.node(writer).force_leave(now, crate::cluster::id(stale)).unwrap();
+    cluster.run(60);
+    cluster.insert(writer, "cart", "new", ttl(20));
+    if restarts_writer {
+        let snapshot = cluster.stop(writer, false);
+        cluster.run(1);
+        cluster.boot(writer, config(), None);
+        cluster.load(writer, &snapshot);
+    }
+    cluster.cut = |_, _| false;
+    cluster.join(stale, writer);
+    cluster
+}
+
+#[test]
+fn a_deleted_write_does_not_prolong_the_key_of_a_restarted_member() {
+    for stale in [1, 2] {
+        let mut cluster = reconnecting_with_a_deleted_set(stale, true);
+        cluster.run(15);
+        assert_eq!(cluster.sizes("cart"), [1; 2]);
+        cluster.run(10);
+        assert_eq!(cluster.sizes("cart"), [0; 2]);
+    }
+}
+
+#[test]
+fn a_deleted_write_does_not_revive_a_key_that_expires_during_the_repair() {
+    for stale in [1, 2] {
+        let mut cluster = reconnecting_with_a_deleted_set(stale, false);
+        cluster.until(10, "the sets are merged", |cluster| cluster.sizes("cart").contains(&2));
+        cluster.cut = |_, _| true;
+        cluster.run(22);
+        cluster.heal();
+        assert_eq!(cluster.sizes("cart"), [0; 2]);
+    }
+}
+
+#[test]
+fn a_deleted_write_does_not_hide_a_later_ttl_that_has_expired() {
+    for stale in [1, 2] {
+        let mut cluster = reconnecting_with_a_deleted_set(stale, false);
+        cluster.until(10, "the sets are merged", |cluster| cluster.sizes("cart").contains(&2));
+        cluster.cut = |_, _| true;
+        cluster.insert(3 - stale, "cart", "last", ttl(2));
+        cluster.run(3);
+        cluster.heal();
+        cluster.run(30);
+        assert_eq!(cluster.sizes("cart"), [0; 2]);
+    }
+}
+
+#[test]
+fn a_write_that_is_concurrent_with_an_expired_one_keeps_its_ttl() {
+    let mut cluster = cluster_of(2, None);
+    cluster.cut = |_, _| true;
+    cluster.insert(1, "cart", "brief", ttl(2));
+    cluster.insert(2, "cart", "lasting", ttl(1000));
+    cluster.run(5);
+    cluster.heal();
+    let time_left = cluster.each(|node| node.kv().expires_in(SHARED, b"cart"));
+    assert!(time_left.iter().all(|it| *it > Some(Duration::from_secs(900))), "{time_left:?}");
+}
+
+#[test]
+fn a_value_that_arrives_without_time_left_is_never_visible() {
+    let mut cluster = cluster_of(2, None);
+    let options = WriteOptions { expires: Some(Duration::from_micros(500)), expect: None };
+    cluster.kv(1).set_with(SHARED, b"brief", b"v", &options).unwrap();
+    for _ in 0..100 {
+        cluster.step();
+        assert!(!cluster.has(2, "brief"));
+    }
+}
