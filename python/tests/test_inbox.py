@@ -20,6 +20,17 @@ def has_offer(inbox: Any) -> bool:
     return bool(inbox._source._offer)
 
 
+async def can_reserve(mesh: Mesh) -> bool:
+    """Whether another client gets the inbox."""
+    try:
+        async with mesh.api.stream("POST /v1/inbox/reserve"):
+            return True
+    except Error as error:
+        if "reads the inbox already" not in str(error):
+            raise
+        return False
+
+
 class InboxTest(Case):
     async def test_a_program_that_polls_rarely_and_without_waiting_gets_its_messages(self) -> None:
         a = await self.member("a")
@@ -170,6 +181,39 @@ class InboxTest(Case):
                     self.assertGreaterEqual(time.monotonic() - before_read, 3)
             except Error as error:
                 self.assertIn("reads the inbox already", str(error))
+
+    async def test_a_loop_keeps_the_inbox_until_it_ends(self) -> None:
+        a = await self.member("a")
+        await a.send("a", "text")
+        with mock.patch("gossip_mesh._inbox._LINGER_SECONDS", 0.01):
+            inbox = a.inbox()
+        async for _ in inbox:
+            # The agent lets a second reader wait for a second, in which the feed would have released the inbox.
+            self.assertFalse(await can_reserve(a))
+            break
+        await eventually(lambda: can_reserve(a))
+
+    async def test_a_cancelled_loop_releases_the_inbox_although_its_exception_is_kept(self) -> None:
+        a = await self.member("a")
+        await a.send("a", "text")
+        received = asyncio.Event()
+        errors: list[BaseException] = []
+        with mock.patch("gossip_mesh._inbox._LINGER_SECONDS", 0.01):
+            inbox = a.inbox()
+
+        async def consume() -> None:
+            try:
+                async for _ in inbox:
+                    received.set()
+            except asyncio.CancelledError as error:
+                errors.append(error)
+
+        consumer = asyncio.create_task(consume())
+        await soon(received.wait())
+        consumer.cancel()
+        await consumer
+        await eventually(lambda: can_reserve(a))
+        self.assertEqual(len(errors), 1)
 
     async def test_an_idle_feed_yields_to_another_feed_of_its_process(self) -> None:
         a = await self.member("a")
