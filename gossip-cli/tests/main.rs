@@ -34,6 +34,7 @@ mod help;
 mod help_examples;
 mod http;
 mod identities;
+mod incomplete_keys;
 mod interface;
 mod invites;
 mod keys_and_messages;

@@ -70,7 +70,9 @@ impl Cluster {
     pub(super) async fn look(client: &Client) -> Result<Self, Failure> {
         let info = client.call(&GetInfo).await?.typed;
         let status = client.call(&GetStatus).await?;
-        let members = client.call(&ListMembers { all: true, ..ListMembers::default() }).await?.typed.members;
+        // A warning would corrupt the screen, which shows the agent's problems anyway.
+        let request = ListMembers { all: true, ..ListMembers::default() };
+        let members = client.without_warning().call(&request).await?.typed.members;
         let cluster = Self::new(info, status, &members, &client.call(&GetRtt::default()).await?.members);
         // An agent of the first release has no tasks and no committee.
         Ok(Self { work: Work::look(client).await.unwrap_or_default(), ..cluster })

@@ -32,6 +32,11 @@ impl ApiError {
         Self { status: StatusCode::NOT_FOUND, failure: Failure::failed(message) }
     }
 
+    pub(super) fn suffixed(mut self, suffix: &str) -> Self {
+        self.failure.message += suffix;
+        self
+    }
+
     pub(super) fn with_status(self, status: StatusCode) -> Self {
         Self { status, ..self }
     }

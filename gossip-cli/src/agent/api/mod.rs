@@ -13,6 +13,7 @@ mod access;
 mod committee;
 mod dispatch;
 mod error;
+mod gate;
 mod http;
 mod keys;
 mod lifecycle;

@@ -1,34 +1,34 @@
 //! Reads, sets and deletes one key of the store.
 
+use std::net::SocketAddr;
+
 use gossip_api::current::{DeleteKey, Entry, GetKey, SetKey, Written};
-use gossip_core::kv::{Holding, KvError};
+use gossip_core::Node;
+use gossip_core::kv::crdt::Value as _;
+use gossip_core::kv::{Holding, KvError, KvMut, Scope, Version, WriteOptions};
 use hyper::StatusCode;
 
 use super::selection::check_owner;
 use super::terms::Terms;
 use super::wait::Wait;
 use crate::agent::api::error::{ApiError, of_key};
+use crate::agent::api::gate::{Gate, yielding_stamp};
 use crate::agent::api::http::request::bytes;
-use crate::agent::api::lifecycle;
 use crate::agent::api::state::State;
 use crate::agent::content::{entry, siblings};
 use crate::agent::keyname;
 use crate::exit::Failure;
 
-pub(crate) fn get(state: &State, GetKey { key: text, own }: &GetKey) -> Result<Entry, ApiError> {
+pub(crate) fn get(state: &State, gate: &Gate, GetKey { key: text, own }: &GetKey) -> Result<Entry, ApiError> {
     let (scope, key) = keyname::parse(text, *own, state.me)?;
     let found = state.handle.inspect(|node, _| node.kv().key(scope, key.as_bytes()).map(|it| entry(text.clone(), it)));
     if found.is_none() && !own {
         check_owner(state, text)?;
     }
-    if found.is_none() && lifecycle::lacks_keys(state) {
-        let error = ApiError::not_found(format!("no key {text:?} on this agent, but the cluster may have it"));
-        return Err(error.hint("this agent has not joined yet; `gossip status --ready` waits until it has"));
-    }
-    found.ok_or_else(|| of_key(text, KvError::NotFound))
+    found.ok_or_else(|| gate.qualify(of_key(text, KvError::NotFound)))
 }
 
-pub(crate) async fn set(state: &State, request: SetKey) -> Result<Written, ApiError> {
+pub(crate) async fn set(state: &State, gate: &Gate, request: SetKey) -> Result<Written, ApiError> {
     let SetKey { key: text, value, value_hex, pick, own, expires_ms, if_absent, if_version, wait, timeout_ms } =
         request;
     let value = (value.is_some() || value_hex.is_some()).then(|| bytes("value", value, value_hex)).transpose()?;
@@ -36,17 +36,45 @@ pub(crate) async fn set(state: &State, request: SetKey) -> Result<Written, ApiEr
     let terms = Terms::read(expires_ms, if_absent, if_version, wait.quorum)?;
     let (scope, key) = keyname::parse(&text, own, state.me)?;
     gossip_mesh::keys::check_not_overwritten(scope, key.as_bytes())?;
+    let set = |node: &mut Node<SocketAddr>, now, value: &[u8], options: &WriteOptions| {
+        let mut kv = node.kv_mut(now);
+        // The newest version of an own key wins, whatever its timestamp.
+        let written = if gate.must_yield() && scope == Scope::Shared {
+            set_yielding(&mut kv, key.as_bytes(), value, options)
+        } else {
+            kv.set_with(scope, key.as_bytes(), value, options)
+        };
+        written.map_err(|error| of_key(&text, error))
+    };
     let written = match (value, pick) {
-        (Some(value), None) => state.set(&text, scope, key.as_bytes(), &value, &terms)?,
+        (Some(value), None) => state.write(&text, &terms, |node, now| {
+            let options = terms.check(&text, node.kv().key(scope, key.as_bytes()))?;
+            set(node, now, &value, &options)
+        })?,
         (None, Some(version)) => state.write(&text, &terms, |node, now| {
             let found = node.kv().key(scope, key.as_bytes());
             let options = terms.check(&text, found)?;
             let value = found.and_then(|found| picked(found, &version)).ok_or_else(|| no_sibling(&text, &version))?;
-            node.kv_mut(now).set_with(scope, key.as_bytes(), &value, &options).map_err(|error| of_key(&text, error))
+            set(node, now, &value, &options)
         })?,
         _ => return Err(ApiError::input("a write requires either `value` or `pick` (the version of a current value)")),
     };
     wait.answer(state, text, written).await
+}
+
+/// Sets a shared key, so that any concurrent value wins and this one becomes its sibling.
+fn set_yielding(
+    kv: &mut KvMut<'_, SocketAddr>,
+    key: &[u8],
+    value: &[u8],
+    options: &WriteOptions,
+) -> Result<Version, KvError> {
+    kv.check(Scope::Shared, key, value.len())?;
+    let (version, ()) = kv.update_with(Scope::Shared, key, options, |content, pen| {
+        content.reset(pen);
+        content.register().set(pen, yielding_stamp(), value.into());
+    })?;
+    Ok(version)
 }
 
 fn picked(found: Holding<'_>, version: &str) -> Option<gossip_core::kv::Blob> {
@@ -59,7 +87,7 @@ fn no_sibling(shown: &str, version: &str) -> ApiError {
         .with_status(StatusCode::PRECONDITION_FAILED)
 }
 
-pub(crate) async fn delete(state: &State, request: DeleteKey) -> Result<Written, ApiError> {
+pub(crate) async fn delete(state: &State, gate: &Gate, request: DeleteKey) -> Result<Written, ApiError> {
     let DeleteKey { key: text, own, if_version, wait, timeout_ms } = request;
     let wait = Wait::read(wait.as_deref(), timeout_ms)?;
     let terms = Terms::read(None, false, if_version, wait.quorum)?;
@@ -67,6 +95,6 @@ pub(crate) async fn delete(state: &State, request: DeleteKey) -> Result<Written,
     if !own {
         check_owner(state, &text)?;
     }
-    let written = state.delete(&text, scope, key.as_bytes(), &terms)?;
+    let written = state.delete(&text, scope, key.as_bytes(), &terms).map_err(|error| gate.qualify(error))?;
     wait.answer(state, text, written).await
 }

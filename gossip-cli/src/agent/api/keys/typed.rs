@@ -6,13 +6,14 @@ use gossip_core::kv::KvError;
 use super::terms::Terms;
 use super::wait::Wait;
 use crate::agent::api::error::{ApiError, of_key};
+use crate::agent::api::gate::{Gate, yielding_stamp};
 use crate::agent::api::state::State;
 use crate::agent::content::{self, Misfit, apply, has_nothing_for, misfit};
 use crate::agent::keyname;
 use crate::change::Change;
 
 /// Changes a key, and answers with its new content. A key that holds another type is left as it is.
-pub(crate) async fn change(state: &State, request: ChangeKey) -> Result<Written, ApiError> {
+pub(crate) async fn change(state: &State, gate: &Gate, request: ChangeKey) -> Result<Written, ApiError> {
     let ChangeKey { key: text, change, own, expires_ms, if_absent, if_version, wait, timeout_ms } = request;
     change.check().map_err(ApiError::input)?;
     let wait = Wait::read(wait.as_deref(), timeout_ms)?;
@@ -33,9 +34,9 @@ pub(crate) async fn change(state: &State, request: ChangeKey) -> Result<Written,
         // Check the key first. If it may not be written, that is the error to report, whatever the key holds.
         kv.check(scope, key, 0).map_err(|error| of_key(&text, error))?;
         if removes_nothing {
-            return Err(nothing_there(&text, &change));
+            return Err(gate.qualify(nothing_there(&text, &change)));
         }
-        let stamp = kv.stamp();
+        let stamp = if gate.must_yield() { yielding_stamp() } else { kv.stamp() };
         let written = kv.update_with(scope, key, &options, |content, pen| apply(content, pen, stamp, &change));
         let (version, ()) = written.map_err(|error| of_key(&text, error))?;
         held = node.kv().key(scope, key).map(content::content);
