@@ -67,7 +67,7 @@ fn no_outcome_is_worse_than_on_the_older_version() {
     let old = Version::from_env("GOSSIP_OLD").expect("GOSSIP_OLD names the older version");
     let new = Version::from_env("GOSSIP_NEW").unwrap_or_else(Version::current);
     let accepted = fs::read_to_string(Path::new(REPOSITORY).join(ACCEPTED)).unwrap();
-    let workloads: [(&str, Workload<'_>); 14] = [
+    let workloads: [(&str, Workload<'_>); 16] = [
         ("commands", &programs::commands),
         ("python", &|version| programs::python(version, "basics")),
         ("full_memory", &|version| programs::python(version, "full_memory")),
@@ -75,6 +75,8 @@ fn no_outcome_is_worse_than_on_the_older_version() {
         ("crashing_job", &|version| programs::python(version, "crashing_job")),
         ("flaky_jobs", &|version| programs::python(version, "flaky_jobs")),
         ("similar_results", &|version| programs::python(version, "similar_results")),
+        ("slow_consumer", &|version| programs::python(version, "slow_consumer")),
+        ("paused_member", &trade_offs::paused_member),
         ("rewritten_key", &|version| trade_offs::rewritten_key(version, &["c"])),
         ("rewritten_key_two_down", &|version| trade_offs::rewritten_key(version, &["c", "d"])),
         ("scale_down", &trade_offs::scale_down),

@@ -27,6 +27,8 @@ HANG_TIMEOUT_SECONDS = 300
 FRESH_SECONDS = 3
 # Outlasts the backoff before a first retry.
 BACKOFF_SECONDS = 3
+# Outlasts the 3 s for which a feed keeps the inbox outside a loop.
+WORK_SECONDS = 5
 
 
 def attempt(call: Callable[[], object]) -> Outcome:
@@ -249,12 +251,27 @@ def flaky_jobs(mesh: Mesh) -> dict[str, Outcome]:
     return {"jobs_completed": {"count": count_done(flaky)}}
 
 
+def slow_consumer(mesh: Mesh) -> dict[str, Outcome]:
+    """A loop works on each message for a while, and a second reader tries to take the next one in the meantime."""
+    for text in ("first", "second", "last"):
+        mesh.send("a", text)
+    received = 0
+    for message in mesh.inbox():
+        if message.value == "last":
+            break
+        received += 1
+        if message.value == "first":
+            time.sleep(WORK_SECONDS)
+            gossip("inbox", "--count", "1")
+    return {"messages_received": {"count": received}}
+
+
 def main() -> None:
     # KeyboardInterrupt shows where the workload hangs, and stops its worker.
     signal.signal(signal.SIGALRM, signal.default_int_handler)
     signal.alarm(HANG_TIMEOUT_SECONDS)
     os.chdir(os.path.dirname(os.environ["GOSSIP_SOCKET"]))
-    workloads = basics, full_memory, similar_results, killed_worker, crashing_job, flaky_jobs, serve
+    workloads = basics, full_memory, similar_results, killed_worker, crashing_job, flaky_jobs, slow_consumer, serve
     programs = {program.__name__: program for program in workloads}
     with Mesh.connect() as mesh:
         print(json.dumps(programs[sys.argv[1]](mesh)))

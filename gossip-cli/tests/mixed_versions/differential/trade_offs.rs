@@ -1,8 +1,11 @@
-//! Workloads on the other side of earlier fixes: expired content that returns, and tasks that wait forever.
+//! Workloads on the other side of earlier fixes: expired content that returns, renewed keys that disappear, and tasks
+//! that wait forever.
 
 use std::fs;
 use std::thread::sleep;
 use std::time::Duration;
+
+use rustix::process::Signal;
 
 use super::Version;
 use super::clusters::{add_members, converged_values, value, wait_for_status};
@@ -39,6 +42,35 @@ pub(super) fn rewritten_key(version: &Version, crashed: &[&str]) -> Outcomes {
     converged_values(&hosts, &["set"]);
     let count = hosts.iter().filter(|host| host.run(&["get", "set"]) == "new").count();
     Outcomes::from([("members_without_old_content".into(), Count(count))])
+}
+
+/// One member is paused while another renews a lease, and writes a token that expires. The paused member is used
+/// shortly after it resumes.
+pub(super) fn paused_member(version: &Version) -> Outcomes {
+    /// The TTL of the renewal is shorter than the pause, but long enough for the commands that follow it.
+    const PAUSE: Duration = Duration::from_secs(12);
+    /// Lets the member read its queued packets, but ends before its rejection of short TTLs.
+    const READ_WAIT: Duration = Duration::from_millis(200);
+
+    let site = Site::new();
+    site.file("gossip.toml", "[membership]\nprobe_interval = '4s'\nprobe_timeout = '2s'\nsuspicion.patience = '60s'");
+    let mut hosts = Vec::new();
+    add_members(&site, version, &["holder", "paused"], &mut hosts);
+    let [holder, paused] = &hosts[..] else { unreachable!("two members have started") };
+    holder.retry(&["set", "lease", "holder", "--expires", "5s", "--wait", "all"]);
+
+    paused.agent.signal(Signal::STOP);
+    holder.run(&["set", "token", "spent", "--expires", "6s"]);
+    sleep(PAUSE);
+    holder.run(&["set", "lease", "holder", "--expires", "11s"]);
+    paused.agent.signal(Signal::CONT);
+    sleep(READ_WAIT);
+
+    let is_lease_kept = paused.exit_code(&["set", "lease", "paused", "--if-absent"]) != 0;
+    Outcomes::from([
+        ("renewed_keys_kept".into(), Count(is_lease_kept.into())),
+        ("expired_keys_hidden".into(), Count(value(paused, "token").is_null().into())),
+    ])
 }
 
 /// Most members are killed. Two new ones start: one submits a task without retries, and the other crashes and restarts
