@@ -82,6 +82,16 @@ random_tasks() {
     "$gossip" sim random --no-shrink --lasting --members --seeds "$(seeds 100 2000)"
 }
 
+# Histories of keys and tasks on seeds that move with --seed. The gate runs only those of the published counts.
+random_histories() {
+    local count range
+    count=$(size 2000 20000)
+    range=$((seed * count))..$(((seed + 1) * count))
+    printf 'GOSSIP_HISTORIES=%s GOSSIP_TASK_HISTORIES=%s\n' "$range" "$range"
+    GOSSIP_HISTORIES=$range GOSSIP_TASK_HISTORIES=$range tests --test sim -- \
+        histories:: random_tasks::tasks_without_retries --skip for_a_month --nocapture
+}
+
 # Real libp2p swarms. Their timers cannot run in virtual time, so this part must not run at a low priority.
 random_swarms() {
     GOSSIP_SWARM_SEEDS=$(seeds 60 300) tests --test adapter random::members_in_random_swarms -- --ignored --nocapture
