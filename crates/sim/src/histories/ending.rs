@@ -63,6 +63,8 @@ impl History {
             self.cluster.join(member);
         }
 
+        self.keys.iter_mut().for_each(|key| key.resume_repairs(self.cluster.now()));
+
         let mut verdicts = Vec::new();
         for check in 0..REPAIR_CHECKS {
             self.wait(FIRST_REPAIR_WAIT * (1 << check));

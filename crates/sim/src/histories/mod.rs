@@ -14,10 +14,12 @@ mod contact;
 mod ending;
 mod log;
 mod report;
+mod resumptions;
 mod retention;
 mod script;
 mod service;
 mod setup;
+mod transients;
 mod values;
 
 pub use report::{Finding, Limit, Outcome, Violation};
