@@ -39,7 +39,7 @@ impl Behaviour {
                 return Poll::Ready(ToSwarm::GenerateEvent(event));
             }
             if paused_until.is_none()
-                && let Some(event) = self.next_event(cx)
+                && let Poll::Ready(Some(event)) = Pin::new(&mut self.events).poll_next(cx)
             {
                 self.share_addresses(&event);
                 return Poll::Ready(ToSwarm::GenerateEvent(Event::Node(event)));
@@ -63,14 +63,6 @@ impl Behaviour {
             self.turn();
             turned = true;
         }
-    }
-
-    fn next_event(&mut self, cx: &mut Context<'_>) -> Option<gossip_core::Event<Libp2pPeer>> {
-        // A stream may yield although events are waiting, so it is polled only to register the waker.
-        self.events.try_recv().or_else(|| match Pin::new(&mut self.events).poll_next(cx) {
-            Poll::Ready(event) => event,
-            Poll::Pending => None,
-        })
     }
 
     /// Passes on received packets, runs due timers and takes packets to send.
