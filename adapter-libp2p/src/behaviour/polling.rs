@@ -11,7 +11,6 @@ use libp2p_swarm::ToSwarm;
 use super::{Behaviour, IDLE};
 use crate::event::{Action, Event};
 use crate::packets::{fill, receive};
-use crate::peer::Libp2pPeer;
 
 /// Minimum timer delay, matching the resolution of runtime timers.
 const RESOLUTION: Duration = Duration::from_millis(1);
