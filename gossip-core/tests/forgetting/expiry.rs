@@ -233,3 +233,52 @@ fn a_value_that_arrives_without_time_left_is_never_visible() {
         assert!(!cluster.has(2, "brief"));
     }
 }
+
+/// Member 3 has renewed a large counter and has then received a concurrent delete, but has not broadcast its renewal
+/// yet. Member 2 is cut off, and has missed the delete.
+fn with_unsent_renewal_of_a_deleted_counter() -> Cluster {
+    let mut cluster = cluster_of(2, None);
+    let mut batching = config();
+    batching.kv.push_interval = Duration::from_millis(200);
+    cluster.boot(3, batching, None);
+    cluster.join(3, 1);
+    // With this many totals, a write is broadcast as a change instead of the whole key.
+    for _ in 0..10 {
+        cluster.reboot(1);
+        cluster.join(1, 2);
+        cluster.add(1, 1, ttl(20));
+        cluster.run(1);
+    }
+    assert_eq!(cluster.counts(), [10; 3]);
+    // Member 2 learns to get broadcasts directly from member 3.
+    cluster.cut = |a, b| a + b == 3;
+    cluster.put(3, "other");
+    cluster.run(1);
+
+    // A burst of writes delays the broadcast of the renewal.
+    for _ in 0..5 {
+        cluster.put(3, "other");
+        cluster.step();
+    }
+    cluster.cut = |a, b| a == 2 || b == 2;
+    cluster.delete(1, "count");
+    cluster.kv(3).update_with(SHARED, b"count", &ttl(20), |_, _| ()).unwrap();
+    cluster.until(1, "the delete arrives", |cluster| !cluster.has(3, "count"));
+    cluster
+}
+
+#[test]
+fn a_renewal_that_is_deleted_before_its_broadcast_does_not_clear_the_ttl() {
+    // If member 2 returns just before the broadcast, it gets the renewal before the delete.
+    for ticks in 0..20 {
+        let mut cluster = with_unsent_renewal_of_a_deleted_counter();
+        cluster.run_for(cluster.tick * ticks);
+        cluster.cut = |a, b| a == 1 || b == 1;
+        for _ in 0..300 {
+            cluster.step();
+            let has_ttl = cluster.nodes[&2].kv().expires_in(SHARED, b"count").is_some();
+            assert_eq!(cluster.has(2, "count"), has_ttl, "after {ticks} ticks");
+        }
+        assert_eq!(cluster.counts(), [0; 3]);
+    }
+}

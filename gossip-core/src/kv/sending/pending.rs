@@ -114,9 +114,15 @@ impl PendingChanges {
         self.by_key.insert(key.clone(), change);
     }
 
-    /// Encodes the key's pending change. Returns `None` if there is none, or if it is no smaller than the whole item.
+    /// Encodes the key's pending change. Returns `None` if there is none, or if the whole item should be sent instead.
     pub(in crate::kv) fn encode_change(&self, key: &Key, item: &Item) -> Option<Vec<u8>> {
         let PendingChange { writer, first_counter, last_counter, base, removed } = self.by_key.get(key)?;
+        // A change is sent with the item's current TTL. If a concurrent delete has since removed that TTL, a receiver
+        // that has missed the delete would keep its content without one.
+        if !item.is_visible() && item.heads().len() > 1 {
+            return None;
+        }
+
         let last_write = Dot::new(*writer, *last_counter);
         let bytes = Change::<Identity, Blob>::new(item, last_write, *first_counter, base, removed)?.to_bytes();
         is_at_least(item, bytes.len() + 1).then_some(bytes)
