@@ -29,6 +29,7 @@ fn seeds(default: Range<u64>) -> Range<u64> {
 fn check(seeds: Range<u64>, hazards: Hazards) -> BTreeMap<Limit, usize> {
     let mut findings = BTreeMap::<Violation, Vec<(u64, Finding)>>::new();
     let mut exemptions = BTreeMap::new();
+    let mut exempt_seeds = BTreeMap::<Limit, BTreeSet<u64>>::new();
     let mut writes = 0;
     for seed in seeds.clone() {
         let outcome = std::panic::catch_unwind(|| histories::run(seed, hazards));
@@ -36,6 +37,7 @@ fn check(seeds: Range<u64>, hazards: Hazards) -> BTreeMap<Limit, usize> {
         writes += outcome.writes;
         for (limit, _) in outcome.exemptions {
             *exemptions.entry(limit).or_default() += 1;
+            exempt_seeds.entry(limit).or_default().insert(seed);
         }
         for finding in outcome.findings {
             findings.entry(finding.violation).or_default().push((seed, finding));
@@ -50,6 +52,9 @@ fn check(seeds: Range<u64>, hazards: Hazards) -> BTreeMap<Limit, usize> {
         }
     }
     println!("seeds {seeds:?}: {writes} writes, exemptions {exemptions:?}");
+    for (limit, seeds) in &exempt_seeds {
+        println!("{limit:?}: exempt in {} seeds, first {:?}", seeds.len(), seeds.iter().take(8).collect::<Vec<_>>());
+    }
     for (violation, found) in &findings {
         let failed: BTreeSet<u64> = found.iter().map(|(seed, _)| *seed).collect();
         let first: Vec<_> = failed.iter().take(20).collect();
@@ -69,12 +74,13 @@ fn check_and_count(name: &str, hazards: Hazards) {
 
     let count = |limits: &[Limit]| limits.iter().filter_map(|limit| exemptions.get(limit)).sum::<usize>() as u64;
     let other_returns = [Limit::CarryOver, Limit::MissedTtl, Limit::ExpiredRecord, Limit::ReclaimedDeletion];
+    let losses = [Limit::CutOffWriter, Limit::AdditionBesideDeletion, Limit::ForgottenRenewal];
     crate::counts::check(&[
         (&format!("keys.{name}.stale_copies"), count(&[Limit::StaleCopy])),
         (&format!("keys.{name}.late_after_pause"), count(&[Limit::PausedReader])),
         (&format!("keys.{name}.absent_after_pause"), count(&[Limit::AbsentAfterPause])),
         (&format!("keys.{name}.other_returns"), count(&other_returns)),
-        (&format!("keys.{name}.losses"), count(&[Limit::CutOffWriter, Limit::AdditionBesideDeletion])),
+        (&format!("keys.{name}.losses"), count(&losses)),
     ]);
 }
 
@@ -98,9 +104,14 @@ fn limits_and_lost_disks_leave_the_right_values() {
 }
 
 #[test]
-fn a_history_without_hazards_needs_no_lasting_exemption() {
-    let mut exemptions = check(seeds(0..size(16, 300)), Hazards::NONE);
-    exemptions.remove(&Limit::ReclaimedDeletion);
+fn a_history_without_hazards_needs_no_exemption() {
+    let default = 0..size(16, 300);
+    let seeds = seeds(default.clone());
+    let mut exemptions = check(seeds.clone(), Hazards::NONE);
+    // This transient limit needs no hazard, but it is so rare that only other seeds reach it.
+    if seeds != default {
+        exemptions.remove(&Limit::ReclaimedDeletion);
+    }
     assert_eq!(exemptions, BTreeMap::new());
 }
 

@@ -60,6 +60,7 @@ impl KeyLog {
         let is_unknown = |(replica, id): (&Replica, &NodeId)| replica.exists && node.members().get(*id).is_none();
         if may_evict || self.replicas.iter().zip(ids).any(is_unknown) {
             self.replicas[member].guard.release();
+            self.unretained |= self.replicas[member].applied;
         }
     }
 }

@@ -18,10 +18,10 @@ pub(super) struct Repair(Option<Instant>);
 impl KeyLog {
     /// Exempts those verdicts on a member's reading that [`Limit::ReclaimedDeletion`] explains.
     pub(super) fn tolerate_transients(&mut self, now: Instant, member: usize, verdicts: &mut [Verdict]) {
-        let counts = self.select(|write| write.adds.is_some_and(Kind::is_count));
-        let was_deleted = self.union(self.select(|_| true), |write| write.deletes) & counts != 0;
+        let reclaimed = self.reclaimed & self.select(|write| write.adds.is_some_and(Kind::is_count));
         let replica = &mut self.replicas[member];
-        let is_candidate = was_deleted && replica.reading.content & counts != 0;
+        let content = replica.reading.content;
+        let is_candidate = content & reclaimed != 0 && content & replica.deleted & !reclaimed == 0;
 
         let mut end = None;
         for verdict in verdicts.iter_mut().filter(|verdict| is_candidate && verdict.exemption.is_none()) {
