@@ -47,6 +47,8 @@ pub fn calls_with_a_timeout_return_after_the_executor_has_stopped<A: Adapter>(ad
     let coverage = async { host.wait_coverage(message?, 1.0, SHORT).await };
     let calls = zip(host.flush(SHORT), zip(host.diff(members[1].id, SHORT), coverage));
     _ = block_on(lab.within("`flush`, `diff` and `wait_coverage` return", calls));
+    let sending = async { host.send_to(members[1].id, 5, b"payload")?.await };
+    _ = block_on(lab.within("`send_to` returns", sending));
     block_on(lab.within("`leave` returns", host.leave()));
 }
 
@@ -54,6 +56,7 @@ pub fn calls_with_a_timeout_return_after_the_executor_has_stopped<A: Adapter>(ad
 fn stopped_cluster<'a, A: Adapter>(adapter: &'a A, behaviour: &'static str) -> (Lab<'a, A>, Vec<Member<A>>) {
     let mut lab = Lab::new(adapter, behaviour);
     lab.config.membership.leave_timeout = SHORT;
+    lab.config.direct.timeout = SHORT;
     let members = adapter.block_on(lab.cluster(&["host", "peer"]));
     (lab, members)
 }
