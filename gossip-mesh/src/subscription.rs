@@ -8,6 +8,8 @@ use std::task::{Context, Poll};
 use futures_lite::{Stream, StreamExt as _, stream};
 use gossip_handle::Coop;
 
+use crate::executor::poll_stream;
+
 /// A [`Stream`] of changes, messages or responses. It ends no later than when the member stops. Dropping it
 /// unsubscribes.
 #[must_use = "a subscription ends when it is dropped"]
@@ -47,7 +49,8 @@ impl<T> Stream for Subscription<T> {
     type Item = T;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<T>> {
-        self.stream.get_mut().unwrap_or_else(PoisonError::into_inner).as_mut().poll_next(cx)
+        let stream = self.stream.get_mut().unwrap_or_else(PoisonError::into_inner);
+        poll_stream(cx, |cx| stream.as_mut().poll_next(cx))
     }
 }
 

@@ -135,3 +135,18 @@ fn a_plain_thread_can_work_through_a_backlog() {
         assert_eq!(in_time(messages.next()).unwrap().unwrap().payload, "payload");
     }
 }
+
+/// The backlog exceeds tokio's budget.
+#[test]
+fn polling_without_waiting_drains_a_topic_inside_a_task() {
+    for host in Host::both() {
+        let mesh = host.start(member("host"));
+        let mut messages = mesh.topic("topic").subscribe();
+        (0..3).for_each(|_| publish_backlog(&mesh));
+        let count = host.run(async move {
+            let mut cx = Context::from_waker(Waker::noop());
+            (0..).take_while(|_| std::pin::pin!(messages.next()).poll(&mut cx).is_ready()).count()
+        });
+        assert_eq!(count, 3 * ITEMS);
+    }
+}
