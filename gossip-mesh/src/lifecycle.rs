@@ -103,6 +103,7 @@ impl<P: Address> Mesh<P> {
         } else {
             self.link.leave().await;
         }
+        self.shared.await_orphaned_writes().await;
         lock(&self.shared.owed).clone()
     }
 
@@ -135,6 +136,7 @@ impl<P: Address> Mesh<P> {
     /// [`Namesake`](crate::ErrorKind::Namesake).
     pub async fn stopped(&self) -> Result<()> {
         self.shared.reached(Progress::Ended).await;
+        self.shared.await_orphaned_writes().await;
         lock(&self.shared.fault).clone().map_or(Ok(()), Err)
     }
 }

@@ -7,16 +7,20 @@ mod files;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use gossip_core::{Instant, Node};
 use gossip_member::{Services, Stored};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::lock;
 use crate::mesh::Shared;
 use crate::transport::Address;
 use backlog::Backlog;
 pub(crate) use files::{Files, SeenFile};
+
+/// Time for which a member whose runtime has shut down waits for the writes that are still running.
+const ORPHANED_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An open data directory with its content.
 #[derive(Debug)]
@@ -36,15 +40,42 @@ pub(crate) struct Disk {
     /// Writers whose write is not on disk yet, by its ticket. Locked after the node.
     writers: Mutex<BTreeMap<u64, oneshot::Sender<Saved>>>,
     pub(crate) backlog: Backlog,
+    /// Has a receiver for each [`Lent`].
+    loans: watch::Sender<()>,
+}
+
+/// The files, in use by a write on another thread.
+pub(crate) struct Lent {
+    files: Arc<Files>,
+    /// Dropped after the files.
+    _loan: watch::Receiver<()>,
+}
+
+impl std::ops::Deref for Lent {
+    type Target = Files;
+
+    fn deref(&self) -> &Files {
+        &self.files
+    }
 }
 
 impl Disk {
     pub(crate) fn new(files: Option<Files>) -> Self {
-        Self { files: Mutex::new(files.map(Arc::new)), writers: Mutex::default(), backlog: Backlog::default() }
+        Self {
+            files: Mutex::new(files.map(Arc::new)),
+            writers: Mutex::default(),
+            backlog: Backlog::default(),
+            loans: watch::Sender::new(()),
+        }
     }
 
     pub(crate) fn files(&self) -> Option<Arc<Files>> {
         lock(&self.files).clone()
+    }
+
+    pub(crate) fn lend(&self) -> Option<Lent> {
+        let loan = self.loans.subscribe();
+        Some(Lent { files: self.files()?, _loan: loan })
     }
 
     /// Waits for the outcome of a ticket.
@@ -73,6 +104,13 @@ impl Disk {
 }
 
 impl<P: Address> Shared<P> {
+    /// Waits for the writes that have outlived the runtime, because they keep the data directory locked.
+    pub(crate) async fn await_orphaned_writes(&self) {
+        if !self.disk.loans.is_closed() && self.runtime.has_shut_down() {
+            self.runtime.timeout(ORPHANED_WRITE_TIMEOUT, self.disk.loans.closed()).await;
+        }
+    }
+
     /// Returns why writes fail, given the reason that the member sees.
     pub(crate) fn disk_failure(&self, reason: String) -> String {
         if self.disk.backlog.is_late(self.runtime.now()) { backlog::REASON.into() } else { reason }

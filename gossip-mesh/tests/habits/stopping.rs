@@ -3,6 +3,7 @@
 use std::thread;
 
 use futures_lite::future::poll_once;
+use gossip_mesh::node::kv::Scope;
 use gossip_mesh::queries::Query;
 use gossip_mesh::{Bytes, Error, ErrorKind, Mesh};
 
@@ -147,4 +148,22 @@ fn leaving_returns_and_frees_the_directory_while_nothing_drives_the_runtime() {
     let (_runtime, mesh) = on_idle_runtime(member("a").config(gossip_mesh::Config::local()).data_dir(folder.path()));
     in_time(mesh.leave());
     start_on_own_thread(member("a").data_dir(folder.path()));
+}
+
+#[test]
+fn the_directory_is_free_once_a_member_has_stopped_with_its_runtime() {
+    let folder = tempfile::tempdir().unwrap();
+    for _ in 0..sized(4, 20) {
+        let runtime = one_worker();
+        let mesh = runtime.block_on(member("host").data_dir(folder.path()).start()).unwrap();
+        mesh.handle().with(|node, now| {
+            for number in 0..20 {
+                node.kv_mut(now).set(Scope::Shared, &[number], &[7; 50_000]).unwrap();
+            }
+        });
+        // The member starts the write before the worker gets to this task.
+        runtime.block_on(runtime.spawn(tokio::task::yield_now())).unwrap();
+        runtime.shutdown_background();
+        assert_names_the_runtime(in_time(mesh.stopped()));
+    }
 }
