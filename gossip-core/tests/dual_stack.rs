@@ -1,5 +1,7 @@
 //! A node on a dual-stack socket, which reports IPv4 senders as IPv4-mapped IPv6 addresses.
 
+#![cfg(feature = "broadcast")]
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -36,12 +38,17 @@ fn start(at: usize, driver: Driver) -> Node<SocketAddr> {
     node
 }
 
-/// Runs three nodes for a minute, and checks that they join and stay up.
-fn assert_works(driver: Driver) {
+/// Runs three nodes for a minute, and checks that they join and stay up. Returns the number of times that a large
+/// message of the last node was delivered.
+fn assert_works(driver: Driver) -> usize {
     let mut nodes = [0, 1, 2].map(|at| start(at, driver));
     let (mut now, mut buf, mut joins) = (Instant::ZERO, [0; 1200], 0);
-    for _ in 0..6000 {
+    let mut deliveries = 0;
+    for step in 0..6000 {
         now += Duration::from_millis(10);
+        if step == 1000 {
+            nodes[2].broadcasts_mut(now).send(b"topic", &[7; 100_000]).unwrap();
+        }
         for from in 0..nodes.len() {
             nodes[from].handle_timeout(now);
             while let Some(sent) = nodes[from].poll_transmit(now, Lane::Datagram, &mut buf) {
@@ -54,6 +61,7 @@ fn assert_works(driver: Driver) {
             }
             while let Some(event) = nodes[from].poll_event() {
                 joins += usize::from(matches!(event, Event::Join { result: Ok(_), .. }));
+                deliveries += usize::from(matches!(event, Event::Broadcast(_)));
                 if let Event::Members(changes) = event {
                     assert!(changes.iter().all(|it| it.change != MemberChange::Down), "{driver:?}: {changes:?}");
                 }
@@ -61,12 +69,13 @@ fn assert_works(driver: Driver) {
         }
     }
     assert_eq!((joins, nodes.map(|node| node.members().live())), (2, [3; 3]), "{driver:?}");
+    deliveries
 }
 
 #[test]
 fn a_node_on_a_dual_stack_socket_works_with_ipv4_members() {
     for (at, is_minimal) in [(0, false), (1, false), (0, true), (1, true)] {
-        assert_works(Driver { at, is_minimal, ..Driver::default() });
+        assert_eq!(assert_works(Driver { at, is_minimal, ..Driver::default() }), 2, "{at}, minimal: {is_minimal}");
     }
 }
 
