@@ -5,11 +5,11 @@ tests_full() {
     tests --no-fail-fast --tests
 }
 
-# Includes the ignored tests, except those that belong to other steps and the one that writes a fixture.
+# Includes the ignored tests, except those that belong to other steps, need the machine to themselves, or write a fixture.
 tests_long() {
     # Each seed of the 200 members behind NAT takes 100 s.
     GOSSIP_SEEDS=$(size 1 10) GOSSIP_LONG=1 tests --no-fail-fast --tests -- --include-ignored \
-        --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print} \
+        --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print,budget::a_hundred_members} \
         --skip={size::a_member_among,mixed_versions::,upgrade::write,month::,turnover_stays_flat::a_job,members_in_random_swarms}
 }
 
