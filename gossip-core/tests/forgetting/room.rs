@@ -174,6 +174,40 @@ fn forgotten_deletions_pass_to_and_from_a_full_member() {
 }
 
 #[test]
+fn a_full_member_drops_a_count_that_was_deleted_twice() {
+    let mut cluster = cluster_of(1, None);
+    cluster.add(1, 1, LASTING);
+    for number in 0..400 {
+        cluster.kv(1).set(SHARED, format!("k{number}").as_bytes(), &[0; 300]).unwrap();
+    }
+    cluster.boot(2, config(), MEMORY);
+    cluster.join(2, 1);
+    cluster.run(5);
+    // Growing values also use up the margin for existing keys.
+    for number in 0..400 {
+        cluster.kv(1).set(SHARED, format!("k{number}").as_bytes(), &[0; 400]).unwrap();
+    }
+    cluster.run(5);
+    assert_eq!(cluster.counts(), [1; 2]);
+
+    let snapshot = cluster.stop(2, true);
+    cluster.delete(1, "count");
+    cluster.run(100);
+    assert_eq!(cluster.nodes[&1].kv().deleted_counters(), 0);
+
+    // The record of the second deletion does not mention the first count, and the full member has no space for both.
+    for _ in 0..5 {
+        cluster.reboot(1);
+        cluster.add(1, 1, LASTING);
+    }
+    cluster.delete(1, "count");
+    cluster.boot(2, config(), MEMORY);
+    cluster.load(2, &snapshot);
+    cluster.join(2, 1);
+    cluster.until(1200, "the count is gone", |cluster| !cluster.has(2, "count"));
+}
+
+#[test]
 fn a_reserved_key_takes_no_place_from_a_concurrent_write() {
     let mut cluster = with_few_entries();
     fill(&mut cluster, 1);
