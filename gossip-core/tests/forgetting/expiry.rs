@@ -282,3 +282,37 @@ fn a_renewal_that_is_deleted_before_its_broadcast_does_not_clear_the_ttl() {
         assert_eq!(cluster.counts(), [0; 3]);
     }
 }
+
+/// Member 2 sets a value that member 1 misses, and crashes. Member 3 sets one with a TTL, and crashes as soon as member 1
+/// has it. Returns after that value has expired and member 2 is back.
+fn after_a_missed_value(is_concurrent: bool) -> Cluster {
+    let mut cluster = cluster_of(3, None);
+    cluster.cut = if is_concurrent { |_, _| true } else { |a, b| a == 1 || b == 1 };
+    cluster.put(2, "lease");
+    cluster.run(7);
+    let snapshot = cluster.stop(2, false);
+    cluster.kv(3).set_with(SHARED, b"lease", b"new", &ttl(10)).unwrap();
+    cluster.cut = |_, _| false;
+    cluster.join(1, 3);
+    cluster.until(5, "member 1 has the new value", |cluster| cluster.has(1, "lease"));
+    cluster.crash(3);
+    cluster.run(11);
+    assert!(!cluster.has(1, "lease"));
+
+    cluster.boot(2, config(), None);
+    cluster.load(2, &snapshot);
+    cluster.heal();
+    cluster
+}
+
+#[test]
+fn an_expired_value_does_not_revert_to_one_that_a_member_never_saw() {
+    let cluster = after_a_missed_value(false);
+    assert!(!cluster.has(1, "lease") && !cluster.has(2, "lease"));
+}
+
+#[test]
+fn an_expired_value_does_not_remove_a_concurrent_one() {
+    let cluster = after_a_missed_value(true);
+    assert!(cluster.has(1, "lease") && cluster.has(2, "lease"));
+}
