@@ -73,7 +73,8 @@ fn check_and_count(name: &str, hazards: Hazards) {
     }
 
     let count = |limits: &[Limit]| limits.iter().filter_map(|limit| exemptions.get(limit)).sum::<usize>() as u64;
-    let other_returns = [Limit::CarryOver, Limit::MissedTtl, Limit::ExpiredRecord, Limit::ReclaimedDeletion];
+    let other_returns =
+        [Limit::CarryOver, Limit::MissedTtl, Limit::ExpiredRecord, Limit::ReclaimedDeletion, Limit::DepartedWriter];
     let losses = [Limit::CutOffWriter, Limit::AdditionBesideDeletion, Limit::ForgottenRenewal];
     crate::counts::check(&[
         (&format!("keys.{name}.stale_copies"), count(&[Limit::StaleCopy])),
@@ -108,9 +109,10 @@ fn a_history_without_hazards_needs_no_exemption() {
     let default = 0..size(16, 300);
     let seeds = seeds(default.clone());
     let mut exemptions = check(seeds.clone(), Hazards::NONE);
-    // This transient limit needs no hazard, but it is so rare that only other seeds reach it.
+    // These limits need no hazard, but they are so rare that only other seeds reach them.
     if seeds != default {
         exemptions.remove(&Limit::ReclaimedDeletion);
+        exemptions.remove(&Limit::DepartedWriter);
     }
     assert_eq!(exemptions, BTreeMap::new());
 }
