@@ -265,6 +265,14 @@ impl<P: Peer> Broadcast<P> {
         published_at.map(|moment| moment.age(now)).unwrap_or_default()
     }
 
+    /// Drops this node's copy of a message's content, as its expiry would.
+    #[cfg(feature = "kv")]
+    pub(crate) fn expire_early(&mut self, id: MessageId) {
+        if let Some(index) = self.log.history.find(id) {
+            self.log.history.withdraw(index);
+        }
+    }
+
     /// Handles buffered messages whose wait has timed out.
     pub(super) fn handle_order_timeouts(&mut self, cx: &mut Cx<'_, P>) {
         while let Some((_, id)) = self.order.due.first().copied().filter(|(due, _)| *due <= cx.now) {
