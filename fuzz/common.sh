@@ -49,18 +49,23 @@ unpack() {
     [ ! -d "fuzz/corpus/$1" ] || cp -R "fuzz/corpus/$1/." "$2"
 }
 
-# Builds the targets. Takes the name of the build, and the flags for the code under test. Sets `programs` to their
-# folder. A target that does not build has no program there.
+# Prints the features that a target requires, separated by commas.
+features_of() {
+    sed -n "/^name = \"$1\"/,/^\$/s/^required-features = //p" fuzz/Cargo.toml | tr -d '[]" '
+}
+
+# Builds the targets, with only the crates that they need. Takes the name of the build, and the flags for the code under
+# test. Sets `programs` to their folder. A target that does not build has no program there.
 build() {
     local target cargo=(cargo build --release --locked --keep-going --manifest-path fuzz/Cargo.toml)
-    cargo+=(--target-dir "$fuzz_builds/$1")
+    cargo+=(--target-dir "$fuzz_builds/$1" --no-default-features)
     command -v cargo > /dev/null || fail 3 "cargo is missing: install Rust from https://rustup.rs"
     local compiler=${CXX:-c++}
     command -v "${compiler%% *}" > /dev/null ||
         fail 3 "libFuzzer needs a C++ compiler, and '$compiler' is missing: set CXX, or apt-get install g++, dnf install gcc-c++, or xcode-select --install"
     programs=$fuzz_builds/$1/release
     for target in "${targets[@]}"; do
-        cargo+=(--bin "$target")
+        cargo+=(--bin "$target" --features "$(features_of "$target")")
     done
     local -x RUSTC_WRAPPER=$PWD/fuzz/instrument FUZZ_FLAGS="-Cdebug-assertions -Coverflow-checks $2"
     "${cargo[@]}" >&2 && return

@@ -6,7 +6,6 @@ use std::time::Duration;
 use gossip_core::wire::{ClusterKey, Writer};
 use gossip_core::{Config, Identity, Instant, Lane, Node, NodeId};
 
-use crate::fix_checksum;
 use crate::input::Input;
 
 /// The moment at which each network begins. It is also the Unix time.
@@ -95,11 +94,12 @@ impl<H: Host> Network<H> {
     }
 
     /// Overwrites some bytes of a packet on its way, and gives it a valid checksum.
+    #[cfg(feature = "layers")]
     pub(crate) fn change_packet(&mut self, input: &mut Input<'_>) {
         let Some(Packet { bytes, .. }) = self.packets.get_mut(input.below(4)) else { return };
         let place = bytes.iter_mut().skip(input.below(256));
         place.zip(input.bytes(16)).for_each(|(old, new)| *old = *new);
-        fix_checksum(&ClusterKey::new(""), bytes);
+        crate::fix_checksum(&ClusterKey::new(""), bytes);
     }
 
     /// Sends a packet with any sections in the name of a host.

@@ -48,7 +48,7 @@ fn committee_stands_its_corpus() {
     replay("committee", gossip_fuzz_bodies::committee);
 }
 
-#[cfg(all(unix, feature = "agent"))]
+#[cfg(unix)]
 #[test]
 fn config_stands_its_corpus() {
     replay("config", gossip_fuzz_bodies::config);
@@ -75,13 +75,11 @@ fn frames_stands_its_corpus() {
     replay("frames", gossip_fuzz_bodies::frames);
 }
 
-#[cfg(feature = "agent")]
 #[test]
 fn http_stands_its_corpus() {
     replay("http", gossip_fuzz_bodies::http);
 }
 
-#[cfg(feature = "agent")]
 #[test]
 fn each_route_has_an_input() {
     let inputs = gossip_fuzz_bodies::corpus("http").expect("the corpus");
@@ -96,13 +94,11 @@ fn identity_stands_its_corpus() {
     replay("identity", gossip_fuzz_bodies::identity);
 }
 
-#[cfg(feature = "agent")]
 #[test]
 fn imports_stands_its_corpus() {
     replay("imports", gossip_fuzz_bodies::imports);
 }
 
-#[cfg(feature = "agent")]
 #[test]
 fn invite_stands_its_corpus() {
     replay("invite", gossip_fuzz_bodies::invite);
