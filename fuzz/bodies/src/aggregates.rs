@@ -28,7 +28,7 @@ struct Member(Node<u64>);
 /// # Panics
 /// If an honest member panics, or answers with a figure that is no number.
 pub fn aggregates(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let mut config = network::config();
     config.membership.probe_interval = INTERVAL;
     config.membership.probe_timeout = INTERVAL / 2;

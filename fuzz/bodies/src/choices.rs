@@ -339,7 +339,7 @@ mod tests {
         // The writer makes the list of ids. The target `liar` makes the sections of sealed packets.
         let mut generated = BTreeSet::from([tag::IDS, tag::KEY, tag::SEEN, tag::SIGNATURES, tag::PAIR]);
         for bytes in (0..=u16::MAX).map(u16::to_be_bytes) {
-            generated.insert(Model::choose(&mut Input(&bytes)).tag());
+            generated.insert(Model::choose(&mut Input::new(&bytes)).tag());
         }
         assert_eq!(generated, tags.collect());
     }

@@ -19,7 +19,7 @@ const VERSION: [u8; 2] = [9, 0];
 /// # Panics
 /// If the committee panics, cannot read its own log, or busy-loops.
 pub fn committee(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let faults = if input.flag() { Faults::Lies } else { Faults::Crashes };
     let key = KeyPair::new(&[1; 32]);
     let (mut now, mut log) = (Instant::ZERO, Vec::new());

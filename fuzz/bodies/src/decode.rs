@@ -30,10 +30,10 @@ pub struct Packets {
 impl Packets {
     /// Reads an input of the target `decode`.
     pub fn of(input: &[u8]) -> Self {
-        let mut input = Input(input);
+        let mut input = Input::new(input);
         let label = LABELS[input.below(LABELS.len())];
         let transport = ["u64", "ip", "key"][input.below(3)];
-        let mut packets = [input.0.to_vec(), input.0.to_vec()];
+        let mut packets = [input.rest().to_vec(), input.rest().to_vec()];
         fix_checksum(&ClusterKey::new(label), &mut packets[1]);
         Self { label, transport, packets }
     }

@@ -9,10 +9,10 @@ use crate::input::Input;
 /// # Panics
 /// If the pieces change the result, if encoding does not restore the input, or if a complete frame is not decoded.
 pub fn frames(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let max_frame = [9, 100, 4096, 64 << 10][input.below(4)];
     let steps = [usize::from(input.byte()) + 1, usize::from(input.byte()) * 64 + 1];
-    let stream = input.0;
+    let stream = input.rest();
     let whole = read(max_frame, stream, &[stream.len().max(1)]);
     assert_eq!(read(max_frame, stream, &steps), whole, "cut in pieces of {steps:?}");
     assert_eq!(read(max_frame, stream, &[1]), whole, "byte by byte");

@@ -15,9 +15,9 @@ use crate::{LABELS, fix_checksum};
 /// # Panics
 /// If a packet has two encodings, or if the decoded sections differ from the encoded ones.
 pub fn identity(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let key = ClusterKey::new(LABELS[input.below(LABELS.len())]);
-    let mut packet = input.0.to_vec();
+    let mut packet = input.rest().to_vec();
     fix_checksum(&key, &mut packet);
     write_again(&key, &packet);
     read_again(&key, &mut input);

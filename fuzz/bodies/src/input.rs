@@ -7,16 +7,26 @@ const ESCAPE: u8 = 0xb0;
 
 /// Remaining bytes of the input.
 #[derive(Debug)]
-pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
+pub(crate) struct Input<'a> {
+    rest: &'a [u8],
+}
 
 impl<'a> Input<'a> {
+    pub(crate) fn new(bytes: &'a [u8]) -> Self {
+        Self { rest: bytes }
+    }
+
+    pub(crate) fn rest(&self) -> &'a [u8] {
+        self.rest
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.rest.is_empty()
     }
 
     pub(crate) fn byte(&mut self) -> u8 {
-        let Some((byte, rest)) = self.0.split_first() else { return 0 };
-        self.0 = rest;
+        let Some((byte, rest)) = self.rest.split_first() else { return 0 };
+        self.rest = rest;
         *byte
     }
 
@@ -28,8 +38,8 @@ impl<'a> Input<'a> {
     /// Consumes the next byte only if it is [`ESCAPE`]. Gate new choices on this, because changing a bound passed to
     /// [`Self::below`] would change the meaning of the committed inputs.
     pub(crate) fn escape(&mut self) -> bool {
-        let Some(rest) = self.0.strip_prefix(&[ESCAPE]) else { return false };
-        self.0 = rest;
+        let Some(rest) = self.rest.strip_prefix(&[ESCAPE]) else { return false };
+        self.rest = rest;
         true
     }
 
@@ -62,9 +72,9 @@ impl<'a> Input<'a> {
 
     /// Returns at most `max` bytes.
     pub(crate) fn bytes(&mut self, max: usize) -> &'a [u8] {
-        let len = usize::from(self.byte()).min(max).min(self.0.len());
-        let (taken, rest) = self.0.split_at(len);
-        self.0 = rest;
+        let len = usize::from(self.byte()).min(max).min(self.rest.len());
+        let (taken, rest) = self.rest.split_at(len);
+        self.rest = rest;
         taken
     }
 

@@ -39,7 +39,7 @@ struct Member {
 /// If an honest member panics, exceeds its memory, or delivers a payload twice or changed. Also if a last payload does
 /// not reach the other honest member.
 pub fn payloads(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let without_streams = input.byte();
     let member = |at: usize| {
         let mut config = network::config();

@@ -19,7 +19,7 @@ const LENGTHS: [usize; 8] = [0, 3, 3, 3, 9, MAX_VALUE, 8 * MAX_VALUE, 8 * MAX_VA
 /// # Panics
 /// If their results, stores, journals or events differ.
 pub fn plain(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let mut config = Config::lan();
     config.kv.max_value = MAX_VALUE;
     config.kv.max_entries = 16 + input.below(64);
@@ -31,7 +31,7 @@ pub fn plain(bytes: &[u8]) {
     while !input.is_empty() {
         now += Duration::from_millis(16 * u64::from(input.byte()));
         let [short, general] = &mut nodes;
-        assert_eq!(step(short, now, &mut Input(input.0)), step(general, now, &mut input));
+        assert_eq!(step(short, now, &mut Input::new(input.rest())), step(general, now, &mut input));
         assert_eq!(events(short), events(general));
         assert_eq!(short.snapshot().to_vec(), general.snapshot().to_vec());
         assert_eq!(short.take_changes(now), general.take_changes(now));
@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn a_delta_reaches_the_store() {
         let mut node = start(Config::lan(), &ExtraConfig::default());
-        step(&mut node, Instant::ZERO + Duration::from_secs(600), &mut Input(&[4; 64]));
+        step(&mut node, Instant::ZERO + Duration::from_secs(600), &mut Input::new(&[4; 64]));
         assert_eq!(node.kv().len(), 1);
     }
 }

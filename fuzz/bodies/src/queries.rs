@@ -45,7 +45,7 @@ const MESSAGES: [(&str, Place, Generator); 7] = [
 /// # Panics
 /// If an honest member panics, has a score outside its range, or does not answer an honest query after the last lie.
 pub fn queries(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let mut network = machine::cluster(None);
     let is_ready = |machines: &[Machine]| machines.iter().all(|it| it.member.services.phase() == Phase::Ready);
     assert!(network.run_until(Duration::from_secs(10), is_ready), "the members do not start");
@@ -74,7 +74,7 @@ pub fn queries(bytes: &[u8]) {
     }
 
     let Member { node, services } = &mut network.hosts[0].member;
-    let (last, _) = services.queries().ask(node, network.now, query(&mut Input(&[]))).expect("the query is valid");
+    let (last, _) = services.queries().ask(node, network.now, query(&mut Input::new(&[]))).expect("the query is valid");
     let is_answered = |machines: &[Machine]| machines[0].seen.answered.contains(&(last, id(1)));
     assert!(network.run_until(TIMEOUT, is_answered), "the query after the last lie has no answer");
 }

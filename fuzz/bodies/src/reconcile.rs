@@ -14,7 +14,7 @@ type Set = BTreeMap<Vec<u8>, u8>;
 /// # Panics
 /// If a comparison misses a difference or finds too many, or if a message is not decoded as it was encoded.
 pub fn reconcile(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let (a, b) = sets(&mut input);
     let [left, right] = [&a, &b].map(|set| {
         let mut index = Index::with_cells(HashKey::new([7; 16]), 64);

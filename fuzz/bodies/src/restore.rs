@@ -7,8 +7,8 @@ use gossip_core::kv::{Scope, Version, Writes};
 
 use crate::input::Input;
 use crate::limits::small_config;
-use crate::node::Subject;
 use crate::snapshot::{mutate, seal};
+use crate::subject::Subject;
 
 /// First bytes of every snapshot.
 const MAGIC: &[u8] = b"gossip-snapshot";
@@ -20,7 +20,7 @@ const MAGIC: &[u8] = b"gossip-snapshot";
 /// If the node panics, breaks a limit or holds more memory than snapshot and limits allow, or if a second snapshot
 /// differs from the first.
 pub fn restore(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let config = small_config(&mut input);
     let mut node = Subject::new(1, &config);
     for _ in 0..=input.below(3) {
@@ -57,7 +57,7 @@ fn snapshot(input: &mut Input<'_>) -> Vec<u8> {
 
 /// Returns a snapshot that a node wrote, with changes.
 fn written(input: &mut Input<'_>) -> Vec<u8> {
-    let mut author = Subject::new(1 + input.below(3) as u64, &small_config(&mut Input(&[])));
+    let mut author = Subject::new(1 + input.below(3) as u64, &small_config(&mut Input::new(&[])));
     for _ in 0..input.below(24) {
         write(&mut author, input);
     }
@@ -68,7 +68,7 @@ fn written(input: &mut Input<'_>) -> Vec<u8> {
 
 /// Returns writes of a node in the format of its journal, with changes.
 fn journal(input: &mut Input<'_>) -> Vec<u8> {
-    let mut author = Subject::new(1 + input.below(3) as u64, &small_config(&mut Input(&[])));
+    let mut author = Subject::new(1 + input.below(3) as u64, &small_config(&mut Input::new(&[])));
     let mut writes = Writes::default();
     for _ in 0..input.below(8) {
         if let Some(version) = write(&mut author, input) {

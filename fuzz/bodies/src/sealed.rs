@@ -23,7 +23,7 @@ struct Pair {
 /// If a changed packet is taken, if a repeated one removes a member, or if a member believes that the other one left or
 /// moved.
 pub fn sealed(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let mut pair = Pair::new();
     while !input.is_empty() {
         pair.step(&mut input);

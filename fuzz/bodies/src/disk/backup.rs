@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// If a changed file is accepted with its old checksum, or a snapshot differs after it is written and read again. Also if
 /// the restored committee decides no write, or gives it a version that the snapshot has used.
 pub fn backup(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let mut file = SAMPLE.backup.clone();
     let is_sealed = input.byte() < 240;
     (0..input.below(4)).for_each(|_| damage(&mut file, &mut input));

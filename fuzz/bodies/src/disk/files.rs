@@ -42,7 +42,7 @@ struct Content {
 /// If a parser panics, an error has no message, or a directory that opened successfully loads different data at the
 /// next start. Also if a corrupted journal yields a batch that was never written.
 pub fn files(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let folder = new_folder();
     fs::create_dir(folder.path().join("tasks")).expect("the disk works");
     FILES.iter().for_each(|(path, bytes)| fs::write(folder.path().join(path), bytes).expect("the disk works"));

@@ -20,7 +20,7 @@ use crate::tasks::skill;
 /// # Panics
 /// If the member panics, never comes to rest, has indexes that differ from its tasks, or cannot start a second time.
 pub fn stored(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let mut stored = SAMPLE.stored.clone();
     for _ in 0..4 {
         if input.is_empty() {

@@ -13,9 +13,9 @@ use crate::sections::Model;
 
 /// Sends one lie to an honest member, or to all.
 pub(super) fn tell(cluster: &mut Cluster, first: usize, input: &mut Input<'_>) {
-    let (receivers, choices) = (if input.flag() { first..first + 1 } else { 0..HONEST }, input.0);
+    let (receivers, choices) = (if input.flag() { first..first + 1 } else { 0..HONEST }, input.rest());
     for to in receivers {
-        input.0 = choices;
+        *input = Input::new(choices);
         let (from, envelope) = envelope(cluster, to, input);
         let packet = envelope.seal(|w| _ = section(cluster, to, input, w));
         let before = cluster.content(to);

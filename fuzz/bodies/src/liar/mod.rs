@@ -22,7 +22,7 @@ const STEPS: usize = 48;
 /// If an honest member stops, considers a running member down, accepts a forged record about one, or forwards an
 /// invalid signature. Also if two honest members cannot reach each other after the last lie.
 pub fn liar(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let mut cluster = Cluster::new();
     for _ in 0..STEPS {
         if input.is_empty() {

@@ -19,7 +19,7 @@ const STEPS: usize = 48;
 /// If a member panics, cannot start from its own disk, has two writes of a file in flight, has indexes that differ from
 /// its tasks, or never comes to rest.
 pub fn member(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let mut network = machine::cluster([None, Some(1), Some(3)][input.below(3)]);
     for _ in 0..STEPS {
         if input.is_empty() {

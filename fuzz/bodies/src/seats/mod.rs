@@ -27,7 +27,7 @@ const SLACK: usize = 1 << 20;
 /// If an honest seat panics, diverges from another, retains unsolicited data or waits too long for a decision, or if
 /// the committee's clock stops advancing.
 pub fn seats(bytes: &[u8]) -> usize {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let faults = if input.flag() { Faults::Crashes } else { Faults::Lies };
     let mut cluster = Cluster::new(faults);
     let gained = allocation_counter::measure(|| {

@@ -52,7 +52,7 @@ struct Member {
 /// If an honest member panics, exceeds its memory, has indexes that differ from its records, cannot read what it has
 /// saved, or never comes to rest. Also if a task that is accepted after the last lie is not done.
 pub fn tasks(bytes: &[u8]) {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let config = TasksConfig { max_bytes: MAX_BYTES[input.below(2)], ..TasksConfig::default() };
     let mut network = Network::new((0..=LIAR).map(|at| Member::new(at, config.clone())).collect());
     network.run(DELAY * 100);

@@ -1,11 +1,11 @@
 //! Node under test, whose memory is counted and whose invariants are checked.
 
-use std::collections::BTreeSet;
+mod checks;
+
 use std::hash::{DefaultHasher, Hasher as _};
 
 use gossip_core::event_queue::Kind;
-use gossip_core::kv::{KvError, KvMut, Scope};
-use gossip_core::reserved::key::COMMITTEE;
+use gossip_core::kv::{KvError, KvMut};
 use gossip_core::wire::kv::inquiry::Inquiry;
 use gossip_core::wire::{ClusterKey, Packet, Section, section_sizes, tag};
 use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId, PacketError, Transmit};
@@ -240,60 +240,5 @@ impl Subject {
         let (before, counters) = text.split_once("stats: Stats {").expect("a node has counters");
         let (_, after) = counters.split_once('}').expect("they end");
         format!("{before}{after}")
-    }
-
-    /// Checks the invariants that hold after each step.
-    pub(crate) fn check(&self) {
-        self.check_members();
-        self.check_kv();
-        let (config, broadcasts) = (self.node.config(), self.node.broadcasts());
-        assert!(broadcasts.history_bytes() <= config.broadcast.history_bytes);
-        assert!(broadcasts.history_len() <= broadcasts.history_bytes());
-        assert!(self.node.directs().pending() <= config.direct.max_pending);
-    }
-
-    fn check_members(&self) {
-        let (members, config) = (self.node.members(), self.node.config());
-        assert!(members.len() <= config.membership.max_members);
-        assert_eq!(members.iter().count(), members.len());
-        assert_eq!(members.iter().filter(|member| member.status.is_live()).count(), members.live());
-        let ids: BTreeSet<NodeId> = members.iter().map(|member| member.id).collect();
-        assert_eq!(ids.len(), members.len(), "each member has one row");
-        let me = members.iter().next().expect("this node is in its table");
-        assert_eq!(Identity::new(me.id, me.generation), self.node.identity());
-        for member in members.iter() {
-            assert_eq!(members.get(member.id), Some(member));
-            assert!(member.metadata.len() <= 512 && member.hints.len() <= 256);
-        }
-    }
-
-    /// Returns the number of reserved keys in the store, with the node's own deleted ones.
-    fn reserved_keys(&self) -> usize {
-        let kv = self.node.kv();
-        let mut scopes: BTreeSet<Scope> = kv.iter().map(|entry| entry.scope).collect();
-        scopes.insert(Scope::Own(self.node.identity().id));
-        scopes.remove(&Scope::Shared);
-
-        let own = scopes.into_iter().flat_map(|scope| limits::RESERVED_OWN_KEYS.map(|key| (scope, key)));
-        own.chain([(Scope::Shared, COMMITTEE)]).filter(|(scope, key)| !kv.versions(*scope, key).is_empty()).count()
-    }
-
-    fn check_kv(&self) {
-        let (kv, config) = (self.node.kv(), self.node.config());
-        let allowed = limits::entries(config, self.given) + self.reserved_keys().min(limits::reserved_entries(config));
-        assert!(kv.len() + kv.tombstones() <= allowed, "{} keys and {} deleted", kv.len(), kv.tombstones());
-        // The iterator leaves out keys without a register.
-        assert!(kv.iter().count() <= kv.len());
-        let keys: Vec<(Scope, &[u8])> = kv.iter().map(|entry| (entry.scope, entry.key)).collect();
-        assert!(keys.is_sorted_by(|a, b| a < b), "in ascending order without duplicates");
-        let versions: BTreeSet<_> = kv.iter().map(|entry| entry.version).collect();
-        assert_eq!(versions.len(), kv.iter().count(), "no version names two writes");
-        for entry in kv.iter() {
-            assert_eq!(kv.get(entry.scope, entry.key), Some(entry));
-            let siblings = kv.siblings(entry.scope, entry.key);
-            assert!(siblings.is_sorted_by(|(a, _), (b, _)| a < b), "in ascending order without duplicates");
-            assert!(siblings.iter().any(|(version, value)| *version == entry.version && value == entry.value));
-            assert!(matches!(entry.scope, Scope::Shared) || entry.scope == Scope::Own(entry.version.node));
-        }
     }
 }
