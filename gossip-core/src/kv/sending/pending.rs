@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
 use gossip_crdt::{Change, Codec as _, Context, Dot, Value as _};
 
-use crate::identity::Identity;
+use crate::identity::{Identity, NodeId};
 use crate::kv::Blob;
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
@@ -111,7 +111,11 @@ impl PendingChanges {
         change.last_counter = write.counter;
         let remaining: Context<_> = after.dots().into_iter().collect();
         change.removed.extend(before.dots.iter().copied().filter(|dot| !remaining.contains(dot)));
-        self.by_key.insert(key.clone(), change);
+        // While broadcasts are blocked, every overwrite adds to `removed`. Once those dots alone are larger than the
+        // item, the change saves nothing.
+        if is_at_least(after, change.removed.len() * size_of::<NodeId>()) {
+            self.by_key.insert(key.clone(), change);
+        }
     }
 
     /// Encodes the key's pending change. Returns `None` if there is none, or if the whole item should be sent instead.
