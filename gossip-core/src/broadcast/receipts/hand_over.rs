@@ -19,6 +19,8 @@ use crate::wire::tag;
 
 /// Maximum number of recent messages to hand off even though a neighbour has already acked them.
 const MAX_ACKNOWLEDGED: usize = 256;
+/// Number of messages above which a repeated handoff stops tracking those that the history has evicted.
+const MAX_TRACKED: usize = 1024;
 /// Maximum number of queries per target in each round.
 const QUERIES_PER_ROUND: usize = 4;
 /// Maximum number of messages resent per round.
@@ -48,6 +50,8 @@ pub(crate) struct MessageHandOver {
     /// The messages to hand off. Each chunk of [`MAX_RECEIPT`] messages forms one receipt query.
     messages: Vec<Pending>,
     payloads: BTreeMap<ShortId, Payload>,
+    /// The number of unacknowledged messages that are no longer tracked.
+    abandoned: usize,
     /// The first history index that has not been scanned yet.
     next_place: HistoryIndex,
     /// The token of each receipt query, which matches a response to its chunk of messages.
@@ -61,6 +65,7 @@ pub(crate) struct MessageHandOver {
 impl MessageHandOver {
     /// Adds the messages that the application has sent since the last call.
     pub(crate) fn begin<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
+        self.forget_evicted(broadcast);
         let history = &broadcast.log.history;
         let indices = history.indices();
         let recent = Some(Moment::before(cx.now, timing::recent(cx)));
@@ -88,11 +93,25 @@ impl MessageHandOver {
         self.tokens.resize_with(self.messages.len().div_ceil(MAX_RECEIPT), || broadcast.tokens.take());
     }
 
+    /// Bounds the memory of a node that hands off many times. An evicted message cannot be resent anyway. Whole chunks
+    /// are removed with their tokens, so that responses in flight still match.
+    fn forget_evicted<P: Peer>(&mut self, broadcast: &Broadcast<P>) {
+        let first_kept = broadcast.log.history.indices().start;
+        let is_gone = |message: &Pending| message.index < first_kept && broadcast.bulk.parts(message.short).is_none();
+        let excess = &self.messages[..self.messages.len().saturating_sub(MAX_TRACKED)];
+        let chunks = excess.chunks_exact(MAX_RECEIPT).take_while(|chunk| chunk.iter().all(is_gone)).count();
+
+        self.tokens.drain(..chunks);
+        self.abandoned +=
+            self.messages.drain(..chunks * MAX_RECEIPT).filter(|message| !message.is_acknowledged).count();
+    }
+
     pub(crate) fn unconfirmed(&self) -> usize {
         let is_missing =
             |payload: &Payload| !payload.is_confirmed && payload.holders == 0 || self.answering & !payload.holders != 0;
-        let lacks_payload = |short| self.payloads.get(short).is_some_and(is_missing);
-        self.messages.iter().filter(|message| !message.is_acknowledged || lacks_payload(&message.short)).count()
+        let lacks_payload = |short: &ShortId| self.payloads.get(short).is_some_and(is_missing);
+        let is_unconfirmed = |message: &&Pending| !message.is_acknowledged || lacks_payload(&message.short);
+        self.abandoned + self.messages.iter().filter(is_unconfirmed).count()
     }
 
     pub(crate) fn is_held_by(&self, target: TargetSet) -> bool {
