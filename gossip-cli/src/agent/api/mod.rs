@@ -36,6 +36,7 @@ mod trust;
 mod uploads;
 
 pub(super) use http::guard::Port;
+pub use http::in_memory::serve_in_memory;
 pub(super) use http::listener::Listener;
 pub(super) use http::server::Server;
 pub(super) use http::tcp::{HttpListeners, HttpServers, HttpSettings};

@@ -7,6 +7,7 @@ pub(super) mod budget;
 mod cork;
 mod exchange;
 pub(super) mod guard;
+pub(super) mod in_memory;
 pub(super) mod limiter;
 pub(super) mod listener;
 pub(super) mod pipe;
