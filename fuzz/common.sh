@@ -3,6 +3,9 @@
 # They also run on macOS, which has bash 3.2 and BSD's tools.
 
 fuzz_builds=${CARGO_TARGET_DIR:-fuzz/target}
+# -Cdebug-assertions would also check the preconditions of the standard library's unsafe functions. That costs time to
+# build and to run, and the code under test is safe.
+checks='-Coverflow-checks --cfg=debug_assertions -Aexplicit_builtin_cfgs_in_flags'
 # The counters by which libFuzzer sees new paths.
 guided='-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=3'
 guided+=' -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table'
@@ -67,7 +70,7 @@ build() {
     for target in "${targets[@]}"; do
         cargo+=(--bin "$target" --features "$(features_of "$target")")
     done
-    local -x RUSTC_WRAPPER=$PWD/fuzz/instrument FUZZ_FLAGS="-Cdebug-assertions -Coverflow-checks $2"
+    local -x RUSTC_WRAPPER=$PWD/fuzz/instrument FUZZ_FLAGS="$checks $2"
     "${cargo[@]}" >&2 && return
     # A program of an earlier build must not stand in for one that has failed.
     for target in "${targets[@]}"; do

@@ -1,6 +1,6 @@
 //! Builds signatures and encrypted packets without a node, following `docs/wire-format.md`.
 
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use aes_gcm_siv::Aes256GcmSiv;
 use aes_gcm_siv::aead::{AeadInOut as _, KeyInit as _};
@@ -13,21 +13,23 @@ use gossip_core::{Identity, KeyPair, Keyring, NodeId};
 /// The key of the keyring.
 const LINE: [u8; 32] = [7; 32];
 /// Number of the key pair that signs the passes. Members have the numbers below.
-pub(super) const ADMITS: usize = 5;
+pub(crate) const ADMITS: usize = 5;
 
 static KEYS: LazyLock<[(SigningKey, NodeId); ADMITS + 1]> =
     LazyLock::new(|| std::array::from_fn(|at| (SigningKey::from_bytes(&secret(at)), KeyPair::new(&secret(at)).id())));
+
+static KEYRING: LazyLock<Keyring> = LazyLock::new(|| Keyring::parse(&Keyring::line(&LINE)).expect("a keyring"));
 
 fn secret(at: usize) -> [u8; 32] {
     [at as u8 + 1; 32]
 }
 
-pub(super) fn id(at: usize) -> NodeId {
+pub(crate) fn id(at: usize) -> NodeId {
     KEYS[at].1
 }
 
 /// Returns the key pair of a member, with its pass.
-pub(super) fn key_pair(at: usize) -> KeyPair {
+pub(crate) fn key_pair(at: usize) -> KeyPair {
     static PAIRS: LazyLock<[KeyPair; ADMITS]> = LazyLock::new(|| {
         let file = |at| [KeyPair::line(&secret(at)), KeyPair::new(&secret(ADMITS)).admit("", id(at))].join("\n");
         std::array::from_fn(|at| KeyPair::parse(&file(at)).expect("a key pair"))
@@ -36,7 +38,7 @@ pub(super) fn key_pair(at: usize) -> KeyPair {
 }
 
 pub(super) fn keyring() -> Keyring {
-    Keyring::parse(&Keyring::line(&LINE)).expect("a keyring")
+    KEYRING.clone()
 }
 
 fn label() -> [u8; 8] {
@@ -96,15 +98,21 @@ impl Envelope {
         let data = [&label()[..], &[first, 0], &high.to_be_bytes(), &to].concat();
         let nonce = nonce.as_flattened().try_into().expect("12 bytes");
         let tag = Aes256GcmSiv::new(&self.key().into()).encrypt_inout_detached(nonce, &data, (&mut sealed[..]).into());
-        let mark = keyring().ids().flatten().next().expect("a key").mark();
+        let mark = KEYRING.ids().flatten().next().expect("a key").mark();
         [&[first, mark][..], &low, &from, &sealed, &tag.expect("a short text")].concat()
     }
 
     fn key(&self) -> [u8; 32] {
-        let Some((own, other)) = self.pair else { return LINE };
+        self.pair.map_or(LINE, |(own, other)| pair_key(own, other))
+    }
+}
+
+fn pair_key(own: usize, other: usize) -> [u8; 32] {
+    static CACHE: [[OnceLock<[u8; 32]>; ADMITS]; ADMITS] = [const { [const { OnceLock::new() }; ADMITS] }; ADMITS];
+    *CACHE[own][other].get_or_init(|| {
         let shared = KEYS[other].0.verifying_key().to_montgomery().mul_clamped(KEYS[own].0.to_scalar_bytes());
         let (hkdf, mut key) = (hkdf::Hkdf::<sha2::Sha256>::new(Some(&LINE), shared.as_bytes()), [0; 32]);
         hkdf.expand(b"gossip/1 pair", &mut key).expect("a short key");
         key
-    }
+    })
 }

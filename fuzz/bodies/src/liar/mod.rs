@@ -2,7 +2,7 @@
 //! *liar*).
 
 mod cluster;
-mod forge;
+pub(crate) mod forge;
 mod lies;
 
 use std::time::Duration;
