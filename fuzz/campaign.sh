@@ -67,6 +67,8 @@ fuzz() {
     case $target in
         # A few bytes make a step of a cluster, and each run repeats its edges another number of times.
         aggregates | liar | member | payloads | queries | seats | tasks) options+=(-max_len=384 -use_counters=0) ;;
+        cluster | handlers | node | secure) options+=(-max_len=512 -use_counters=0) ;;
+        hints) options+=(-max_len=256) ;;
         *) options+=(-max_len=2048) ;;
     esac
     [ ! -f "fuzz/dictionaries/$target.dict" ] || options+=(-dict="fuzz/dictionaries/$target.dict")

@@ -26,7 +26,9 @@ pack() {
 }
 
 minimise() {
-    local found=fuzz/found/$1 kept=fuzz/found/$1.kept
+    local found=fuzz/found/$1 kept=fuzz/found/$1.kept counters=0
+    # A leak has no edge of its own. It shows in the inputs that repeat an edge many times.
+    [ "$1" != cluster ] || counters=1
     rm -rf "$kept"
     mkdir -p "$found"
     # cargo-fuzz leaves its inputs among the findings.
@@ -34,8 +36,9 @@ minimise() {
     unpack "$1" "$kept"
     move_unnamed "$kept" "$found"
 
-    "$programs/$1" -set_cover_merge=1 -use_counters=0 -timeout=10 -artifact_prefix="$found." "$kept" "$found" \
-        > "$found.merge.log" 2>&1 || fail 1 "the merge of $1 failed, and its corpus is unchanged: see $found.merge.log"
+    "$programs/$1" -set_cover_merge=1 -use_counters=$counters -timeout=10 -artifact_prefix="$found." \
+        "$kept" "$found" > "$found.merge.log" 2>&1 ||
+        fail 1 "the merge of $1 failed, and its corpus is unchanged: see $found.merge.log"
 
     pack "$1" "$kept" > "$kept.hex"
     mv "$kept.hex" "fuzz/corpus/$1.hex"

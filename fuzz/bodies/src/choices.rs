@@ -14,6 +14,7 @@ use gossip_core::wire::overlay::{Advert, LinkKind, LinkSection};
 use gossip_core::wire::{ClusterKey, tag};
 
 use crate::apart::{self, Aim};
+use crate::edit::Edit;
 use crate::input::Input;
 use crate::sections::{Model, Seen};
 
@@ -41,7 +42,11 @@ impl<'a> Model<'a> {
             let tags: &[u8] = if input.escape() { &apart::ESCAPED_TAGS } else { &apart::TAGS };
             let kind = tags[beyond % tags.len()];
             let aim = Aim { short: ClusterKey::new("").short(input.identity()), period: 0 };
-            return Self::Apart(kind, apart::body(kind, aim, input));
+            let mut body = apart::body(kind, aim, input);
+            if input.escape() {
+                Edit::choose(input).apply(&mut body);
+            }
+            return Self::Apart(kind, body);
         }
         match choice % KINDS {
             kind @ (14..=16 | 29..=41 | 48) => Self::broadcast(kind, input),

@@ -37,6 +37,7 @@ pub fn restore(bytes: &[u8]) {
         restored.check();
     }
     go_on(&mut node, &mut input);
+    node.stop();
 }
 
 /// Returns any snapshot.
@@ -112,7 +113,7 @@ fn go_on(node: &mut Subject, input: &mut Input<'_>) {
 /// Delivers all packets that one node sends to the other.
 fn pass_on(now: Instant, (from, sender): (u64, &mut Subject), (to, receiver): (u64, &mut Subject)) {
     let mut sent = Vec::new();
-    sender.tick(now, |address, packet| {
+    sender.tick(now, |address, _, packet| {
         if address == to {
             sent.push(packet.to_vec());
         }

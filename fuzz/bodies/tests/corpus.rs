@@ -1,6 +1,10 @@
 //! Replays the committed inputs of every fuzz target, with any compiler.
 
+use std::collections::BTreeSet;
 use std::panic::catch_unwind;
+
+use gossip_core::wire::tag;
+use gossip_fuzz_bodies::Reached;
 
 /// Selects the size of a test: `small` by default, or `full` if `GOSSIP_FULL` or `GOSSIP_LONG` is set.
 fn sized<T>(small: T, full: T) -> T {
@@ -43,6 +47,64 @@ fn backup_stands_its_corpus() {
     replay("backup", gossip_fuzz_bodies::backup);
 }
 
+/// Replays the inputs of `cluster` that are chosen by their place and name.
+fn replay_cluster(is_chosen: impl Fn(usize, &str) -> bool) -> Vec<(String, Reached)> {
+    let inputs = gossip_fuzz_bodies::corpus("cluster").expect("the corpus");
+    let chosen = inputs.into_iter().enumerate().filter(|(place, (name, _))| is_chosen(*place, name));
+    let replay = |(name, bytes): (String, Vec<u8>)| match catch_unwind(|| gossip_fuzz_bodies::cluster(&bytes)) {
+        Ok(reached) => (name, reached),
+        Err(_) => panic!("{name} failed: see above. `fuzz/unpack.sh cluster` writes it to fuzz/found"),
+    };
+    chosen.map(|(_, input)| replay(input)).collect()
+}
+
+/// Returns the name and the value of each tag to which the core's dispatch table assigns a handler.
+fn dispatched_tags() -> Vec<(&'static str, u8)> {
+    let dispatch = include_str!("../../../gossip-core/src/node/dispatch.rs");
+    let table = dispatch.split("const fn lookup").nth(1).and_then(|rest| rest.split("\n}").next()).expect("the table");
+    let patterns = table.lines().filter_map(|line| Some(line.split_once(" => ")?.0));
+    let names: BTreeSet<&str> = patterns.flat_map(str::split_whitespace).collect();
+
+    let wire = include_str!("../../../gossip-core/src/wire/mod.rs");
+    let constants = wire.lines().filter_map(|line| line.trim().strip_prefix("pub const ")?.split_once(": u8 = "));
+    let tags = constants.filter(|(name, _)| names.contains(name));
+    tags.map(|(name, value)| (name, value.trim_end_matches(';').parse().expect("a number"))).collect()
+}
+
+#[test]
+fn cluster_seeds_reach_every_arm_of_the_dispatch_table() {
+    let seeds =
+        replay_cluster(|_, name| !is_generated(name) && !name.starts_with("soak-") && !name.starts_with("sweep-"));
+    let tags = dispatched_tags();
+    assert!(tags.contains(&("PING", tag::PING)) && tags.contains(&("KV_INQUIRY", tag::KV_INQUIRY)), "{tags:?}");
+
+    let is_reached = |tag| seeds.iter().any(|(_, it)| it.genuine.contains(tag) || it.forged.contains(tag));
+    let missed: Vec<_> = tags.iter().filter(|(_, tag)| !is_reached(tag)).collect();
+    assert!(missed.is_empty(), "add a seed to fuzz/corpus/cluster.hex in which a member accepts {missed:?}");
+}
+
+#[test]
+fn cluster_seeds_make_members_send_what_their_names_say() {
+    for (seed, tag) in [
+        ("flow-control", tag::FLOW_REPORT),
+        ("large-keys", tag::KV_FETCH),
+        ("payloads-streams", tag::BODY_SPAN),
+        ("relays", tag::RELAYED),
+        ("rewritten-keys", tag::KV_DOUBTING),
+        ("storeless", tag::KV_ABSENT),
+    ] {
+        let replayed = replay_cluster(|_, name| name == seed);
+        assert!(replayed.iter().any(|(_, it)| it.genuine.contains(&tag)), "no member sends the tag {tag} in {seed}");
+    }
+}
+
+#[test]
+fn cluster_stands_its_soaks_sweeps_and_generated_inputs() {
+    let stride = |name: &str| if is_generated(name) { sized(64, 1) } else { sized(8, 1) };
+    let is_sampled = |name: &str| is_generated(name) || name.starts_with("soak-") || name.starts_with("sweep-");
+    assert!(!replay_cluster(|place, name| is_sampled(name) && place % stride(name) == 0).is_empty());
+}
+
 #[test]
 fn committee_stands_its_corpus() {
     replay("committee", gossip_fuzz_bodies::committee);
@@ -73,6 +135,17 @@ fn files_stands_its_corpus() {
 #[test]
 fn frames_stands_its_corpus() {
     replay("frames", gossip_fuzz_bodies::frames);
+}
+
+#[cfg(unix)]
+#[test]
+fn handlers_stands_its_corpus() {
+    replay_sample("handlers", 32, gossip_fuzz_bodies::handlers);
+}
+
+#[test]
+fn hints_stands_its_corpus() {
+    replay("hints", gossip_fuzz_bodies::hints);
 }
 
 #[test]
@@ -162,6 +235,11 @@ fn seats_stands_its_corpus_and_decides() {
 #[test]
 fn secrets_stands_its_corpus() {
     replay("secrets", gossip_fuzz_bodies::secrets);
+}
+
+#[test]
+fn secure_stands_its_corpus() {
+    replay_sample("secure", 64, |input| drop(gossip_fuzz_bodies::secure(input)));
 }
 
 #[test]

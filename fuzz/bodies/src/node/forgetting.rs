@@ -36,7 +36,7 @@ impl Run {
 
     /// Delivers a KV_INQUIRY with the number of the node's last question.
     fn answer_inquiry(&mut self, input: &mut Input<'_>) {
-        self.nodes[0].tick(self.now, |_, _| ());
+        self.nodes[0].tick(self.now, |_, _, _| ());
         let body = apart::inquiry(self.nodes[0].last_question(), input);
         self.tell_first(&[Model::Apart(tag::KV_INQUIRY, body)]);
     }

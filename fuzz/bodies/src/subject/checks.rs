@@ -6,23 +6,40 @@ use gossip_core::kv::Scope;
 use gossip_core::reserved::key::COMMITTEE;
 use gossip_core::{Identity, NodeId};
 
-use super::Subject;
+use super::{State, Subject};
 use crate::limits;
 
 impl Subject {
     /// Checks the invariants that hold after each step.
     pub(crate) fn check(&self) {
+        self.check_limits();
         self.check_members();
         self.check_kv();
+    }
+
+    /// Like [`Self::check`], but skips the member table or the store if its revision is the same as at the last call.
+    pub(crate) fn check_changes(&mut self) {
+        let State { members, kv, .. } = self.state();
+        self.check_limits();
+        if self.checked_members.replace(members) != Some(members) {
+            self.check_members();
+        }
+        if self.checked_kv.replace(kv) != Some(kv) {
+            self.check_kv();
+        }
+    }
+
+    /// Checks only the invariants that take constant time.
+    pub(crate) fn check_limits(&self) {
         let (config, broadcasts) = (self.node.config(), self.node.broadcasts());
         assert!(broadcasts.history_bytes() <= config.broadcast.history_bytes);
         assert!(broadcasts.history_len() <= broadcasts.history_bytes());
+        assert!(self.node.members().len() <= config.membership.max_members);
         assert!(self.node.directs().pending() <= config.direct.max_pending);
     }
 
     fn check_members(&self) {
-        let (members, config) = (self.node.members(), self.node.config());
-        assert!(members.len() <= config.membership.max_members);
+        let members = self.node.members();
         assert_eq!(members.iter().count(), members.len());
         assert_eq!(members.iter().filter(|member| member.status.is_live()).count(), members.live());
         let ids: BTreeSet<NodeId> = members.iter().map(|member| member.id).collect();
@@ -37,6 +54,10 @@ impl Subject {
 
     /// Returns the number of reserved keys in the store, with the node's own deleted ones.
     fn reserved_keys(&self) -> usize {
+        if self.node.access_status().is_some() {
+            // The names of the members' certificates depend on their invites.
+            return usize::MAX;
+        }
         let kv = self.node.kv();
         let mut scopes: BTreeSet<Scope> = kv.iter().map(|entry| entry.scope).collect();
         scopes.insert(Scope::Own(self.node.identity().id));
@@ -48,8 +69,14 @@ impl Subject {
 
     fn check_kv(&self) {
         let (kv, config) = (self.node.kv(), self.node.config());
-        let allowed = limits::entries(config, self.given) + self.reserved_keys().min(limits::reserved_entries(config));
-        assert!(kv.len() + kv.tombstones() <= allowed, "{} keys and {} deleted", kv.len(), kv.tombstones());
+        let used = kv.len() + kv.tombstones();
+        let allowed = limits::entries(config, self.restored);
+        assert!(
+            used <= allowed || used <= allowed + self.reserved_keys().min(limits::reserved_entries(config)),
+            "{} keys and {} deleted",
+            kv.len(),
+            kv.tombstones()
+        );
         // The iterator leaves out keys without a register.
         assert!(kv.iter().count() <= kv.len());
         let keys: Vec<(Scope, &[u8])> = kv.iter().map(|entry| (entry.scope, entry.key)).collect();

@@ -1,6 +1,7 @@
 //! Node under test, whose memory is counted and whose invariants are checked.
 
 mod checks;
+mod memory;
 
 use std::hash::{DefaultHasher, Hasher as _};
 
@@ -10,32 +11,46 @@ use gossip_core::wire::kv::inquiry::Inquiry;
 use gossip_core::wire::{ClusterKey, Packet, Section, section_sizes, tag};
 use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId, PacketError, Transmit};
 
-use crate::limits::{self, Given};
+use self::memory::Memory;
+use crate::limits;
 
 /// Maximum number of packets that may be due at one moment.
 const MAX_BURST: usize = 20_000;
+/// Maximum number of turns at one moment. Relays come last in a turn, and may create work for the next one.
+const MAX_TURNS: usize = 3;
+/// Number of bytes at the start of a packet that include its checksum, which stands for the rest.
+const HASHED_LEN: usize = 5;
 
 pub(crate) struct Subject {
     node: Node<u64>,
     /// Latest time at which the node was asked to handle its deadlines.
     newest: Instant,
-    /// Number of bytes that the node holds in memory.
-    held: i64,
-    given: Given,
+    memory: Memory,
+    /// Size of all snapshots that the node was given, in bytes.
+    restored: usize,
+    /// A buffer for outgoing packets that is longer than any of them.
+    buffer: Vec<u8>,
     /// Whether events were polled before. Only then may the node queue a burst.
     has_polled: bool,
     /// Hash of all packets that the node sent.
     sent: DefaultHasher,
     last_question: u32,
+    checked_members: Option<MembersSummary>,
+    checked_kv: Option<KvSummary>,
 }
+
+/// The revision, and the numbers of live members and of rows.
+type MembersSummary = (u64, usize, usize);
+/// The revision, the fingerprint, and the numbers of keys and of tombstones.
+type KvSummary = (u64, u64, usize, usize);
 
 /// State that must not change when a call is refused.
 #[derive(Debug, PartialEq)]
 pub(crate) struct State {
     me: Identity,
     next: Option<Instant>,
-    members: (u64, usize, usize),
-    kv: (u64, u64, usize, usize),
+    members: MembersSummary,
+    kv: KvSummary,
     history: (usize, usize),
     under_way: usize,
 }
@@ -44,22 +59,57 @@ impl Subject {
     /// Creates a node with this address, and with an id made from it.
     pub(crate) fn new(at: u64, config: &Config) -> Self {
         let me = Identity::new(NodeId::from_bytes([at as u8; 16]), 1);
-        let config = config.clone();
-        let mut made = None;
-        let memory = allocation_counter::measure(|| {
-            made = Some(Node::new(me, at, config, [at as u8; 32], Instant::ZERO));
-        });
-        let node = made.expect("it was just made").expect("a valid configuration");
-        let sent = DefaultHasher::new();
+        Self::start(|| Node::new(me, at, config.clone(), [at as u8; 32], Instant::ZERO).expect("a valid configuration"))
+    }
+
+    /// Creates a node. `create` must allocate all that the node keeps, and nothing else that outlives the call.
+    pub(crate) fn start(create: impl FnOnce() -> Node<u64>) -> Self {
+        let mut created = None;
+        let allocations = allocation_counter::measure(|| created = Some(create()));
+        let node = created.expect("it was just created");
+        let mut memory = Memory::default();
+        memory.record(&node, &allocations);
         Self {
+            buffer: vec![0; limits::longest_packet(node.config()) + 100],
             node,
             newest: Instant::ZERO,
-            held: memory.bytes_current,
-            given: Given::default(),
+            memory,
+            restored: 0,
             has_polled: false,
-            sent,
+            sent: DefaultHasher::new(),
             last_question: 0,
+            checked_members: None,
+            checked_kv: None,
         }
+    }
+
+    /// Drops the node, which must free all its memory.
+    pub(crate) fn stop(self) {
+        let Self { node, memory, .. } = self;
+        let leaked = memory.held + allocation_counter::measure(|| drop(node)).bytes_current;
+        assert!(leaked <= 0, "{leaked} bytes remain after the node was dropped");
+    }
+
+    /// Returns the number of bytes that the node has allocated.
+    pub(crate) fn held(&self) -> i64 {
+        self.memory.held
+    }
+
+    /// Returns how many more bytes the node may allocate.
+    pub(crate) fn headroom(&mut self) -> i64 {
+        self.memory.headroom(&self.node)
+    }
+
+    /// Announces that the next call passes this many bytes to the node.
+    pub(crate) fn expect_input(&mut self, len: usize) {
+        self.memory.add_input(len);
+    }
+
+    /// Announces that the next call restores this many bytes.
+    pub(crate) fn expect_snapshot(&mut self, len: usize) {
+        // The node may hold the snapshot twice while it reads it.
+        self.restored += 2 * len;
+        self.memory.add_snapshot(len);
     }
 
     pub(crate) fn node(&self) -> &Node<u64> {
@@ -74,11 +124,8 @@ impl Subject {
     /// Runs a call on the node and checks its use of memory. The result is `Copy`, so it holds no memory of the node.
     pub(crate) fn run<T: Copy>(&mut self, work: impl FnOnce(&mut Node<u64>) -> T) -> T {
         let (node, mut result) = (&mut self.node, None);
-        let memory = allocation_counter::measure(|| result = Some(work(node)));
-        let most = self.held + memory.bytes_max as i64;
-        self.held += memory.bytes_current;
-        let allowed = limits::at_work(self.node.config(), self.given);
-        assert!(most <= allowed as i64, "{most} bytes in memory, {allowed} allowed");
+        let allocations = allocation_counter::measure(|| result = Some(work(node)));
+        self.memory.record(&self.node, &allocations);
         result.expect("it was just run")
     }
 
@@ -107,13 +154,21 @@ impl Subject {
         self.attempt(|node| work(node.kv_mut(now)))
     }
 
-    /// Delivers a packet. A refused packet must change nothing.
+    pub(crate) fn deliver(
+        &mut self,
+        now: Instant,
+        lane: Lane,
+        from: u64,
+        packet: &mut [u8],
+    ) -> Result<(), PacketError> {
+        self.expect_input(packet.len());
+        self.run(|node| node.handle_packet(now, lane, &from, packet))
+    }
+
+    /// Delivers a datagram in plaintext. A refused packet must change nothing.
     pub(crate) fn receive(&mut self, now: Instant, from: u64, packet: &mut [u8]) {
-        self.given.packets += packet.len();
-        self.given.most = self.given.most.max(self.given.packets);
         let before = self.state();
-        let handled = self.run(|node| node.handle_packet(now, Lane::Datagram, &from, packet));
-        if let Err(error) = handled {
+        if let Err(error) = self.deliver(now, Lane::Datagram, from, packet) {
             let mut after = self.state();
             if error == PacketError::UnknownSender {
                 // The node asks for the sender's identity, which the limit of the sending rate may delay.
@@ -125,46 +180,39 @@ impl Subject {
 
     /// Restores a snapshot. Returns false if the node refuses it.
     pub(crate) fn restore(&mut self, now: Instant, snapshot: &[u8]) -> bool {
-        // The node may hold the snapshot twice while it reads it.
-        self.given.restored += 2 * snapshot.len();
+        self.expect_snapshot(snapshot.len());
         self.attempt(|node| node.restore(now, snapshot)).is_some()
     }
 
     /// Handles all deadlines and takes all packets that are due. The next deadline must then be later.
-    pub(crate) fn tick(&mut self, now: Instant, mut each: impl FnMut(u64, &[u8])) {
+    pub(crate) fn tick(&mut self, now: Instant, mut each: impl FnMut(u64, Lane, &[u8])) {
         self.newest = self.newest.max(now);
-        self.run(|node| node.handle_timeout(now));
-        self.drain(now, &mut each);
-        if self.node.poll_timeout().is_some_and(|next| next <= self.newest) {
-            // Relays come last. They may ask for a join, or cut a frame into datagrams. That takes one more turn.
+        for _ in 0..MAX_TURNS {
             self.run(|node| node.handle_timeout(now));
-            self.drain(now, each);
+            self.drain(now, &mut each);
+            if self.node.poll_timeout().is_none_or(|next| next > self.newest) {
+                return;
+            }
         }
         let (next, newest) = (self.node.poll_timeout(), self.newest);
-        assert!(
-            next.is_none_or(|next| next > newest),
-            "a busy loop: the next deadline {next:?} is not after {newest:?}"
-        );
+        panic!("a busy loop: the next deadline {next:?} is not after {newest:?}");
     }
 
     /// Takes all packets that may be sent now.
-    pub(crate) fn drain(&mut self, now: Instant, mut each: impl FnMut(u64, &[u8])) {
-        let mut buf = vec![0; limits::longest_packet(self.node.config()) + 100];
+    pub(crate) fn drain(&mut self, now: Instant, mut each: impl FnMut(u64, Lane, &[u8])) {
+        let mut buf = std::mem::take(&mut self.buffer);
         for count in 0.. {
             assert!(count < MAX_BURST, "the node sends packets without end at one instant");
-            let Some((to, len)) = self.poll_transmit(now, &mut buf) else { break };
-            each(to, &buf[..len]);
+            let Some((to, lane, len)) = self.poll_transmit(now, &mut buf) else { break };
+            each(to, lane, &buf[..len]);
         }
-        if self.node.config().max_bytes_per_second == 0 {
-            let (held, allowed) = (self.held, limits::at_rest(self.node.config(), self.given));
-            assert!(held <= allowed as i64, "{held} bytes in memory at rest, {allowed} allowed");
-            self.given.packets = 0;
-        }
+        self.buffer = buf;
+        self.memory.on_drained();
     }
 
     /// Takes one packet: a datagram, or without one a packet of the stream lane.
-    pub(crate) fn poll_transmit(&mut self, now: Instant, buf: &mut [u8]) -> Option<(u64, usize)> {
-        let (to, len) = [Lane::Datagram, Lane::Stream].into_iter().find_map(|lane| {
+    pub(crate) fn poll_transmit(&mut self, now: Instant, buf: &mut [u8]) -> Option<(u64, Lane, usize)> {
+        let (to, lane, len) = [Lane::Datagram, Lane::Stream].into_iter().find_map(|lane| {
             let (to, len) =
                 self.run(|node| node.poll_transmit(now, lane, buf).map(|Transmit { to, len }| (to, len)))?;
             let transport = &self.node.config().transport;
@@ -174,14 +222,14 @@ impl Subject {
             };
             let allowed = buf.len().min(longest.expect("a node without a stream lane sends no frames"));
             assert!(0 < len && len <= allowed, "{len} bytes, {allowed} allowed");
-            Some((to, len))
+            Some((to, lane, len))
         })?;
         self.sent.write(&to.to_le_bytes());
-        self.sent.write(&buf[..len]);
+        self.sent.write(&buf[..len.min(HASHED_LEN)]);
         if section_sizes(&buf[..len]).any(|(tag, _)| tag == tag::KV_INQUIRY) {
             self.note_question(&buf[..len]);
         }
-        Some((to, len))
+        Some((to, lane, len))
     }
 
     /// Returns the number of the last question that the node sent by KV_INQUIRY.
@@ -198,6 +246,16 @@ impl Subject {
                 self.last_question = number;
             }
         }
+    }
+
+    /// Passes all events to `each`, which may allocate only memory that a later call of [`Self::run`] frees.
+    pub(crate) fn read_events(&mut self, mut each: impl FnMut(&mut Node<u64>, &Event<u64>)) {
+        self.run(|node| {
+            while let Some(event) = node.poll_event() {
+                each(node, &event);
+            }
+        });
+        self.memory.on_events_read();
     }
 
     /// Takes up to `most` events, and checks how many of each kind waited. Each change of a member counts as one. The

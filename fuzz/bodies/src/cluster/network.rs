@@ -1,0 +1,180 @@
+//! The cluster's event loop: virtual time, and the packets in flight.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use gossip_core::{Identity, Instant, Lane};
+
+use super::Reached;
+use super::attacks::Attacker;
+use super::faults::Faults;
+use super::member::{Disk, Member, Start};
+use super::security::{Credentials, Security};
+use super::setup::{MAX_MEMBERS, Setup};
+use crate::input::Input;
+use crate::network::START;
+
+/// The work that an input may cause, in turns of a member. A packet counts as one more turn for each `TURN_BYTES`.
+pub(super) const FUEL: isize = 3000;
+const TURN_BYTES: usize = 1024;
+/// Time in which the members join and link up before the first step.
+const JOIN_TIME: Duration = Duration::from_millis(400);
+
+/// A packet in flight.
+#[derive(Clone)]
+pub(super) struct Flight {
+    /// The member that sent it.
+    pub(super) from: usize,
+    /// The source address that its receiver observes.
+    pub(super) source: u64,
+    pub(super) to: usize,
+    pub(super) lane: Lane,
+    pub(super) bytes: Vec<u8>,
+}
+
+pub(super) struct Cluster {
+    pub(super) now: Instant,
+    /// The members. A member's index is also its first address.
+    pub(super) members: Vec<Member>,
+    pub(super) security: Security,
+    pub(super) faults: Faults,
+    pub(super) attacker: Attacker,
+    pub(super) fuel: isize,
+    pub(super) soaks: usize,
+    /// Number of cluster keys that the admin has used.
+    pub(super) issued_keys: usize,
+    /// Whether the cluster must recover at the end. Steps that can legitimately prevent that clear it.
+    pub(super) must_recover: bool,
+    /// The packets in the order of their arrival.
+    flights: VecDeque<(Instant, Flight)>,
+}
+
+impl Cluster {
+    pub(super) fn new(choices: &[Security], input: &mut Input<'_>) -> Self {
+        let Setup { security, is_cold, checks_recovery, members } = Setup::choose(choices, input);
+        let mut cluster = Self {
+            now: START,
+            members: Vec::with_capacity(MAX_MEMBERS),
+            security,
+            faults: Faults::default(),
+            attacker: Attacker::new(),
+            fuel: FUEL,
+            soaks: 0,
+            issued_keys: 1,
+            must_recover: checks_recovery,
+            flights: VecDeque::new(),
+        };
+        for (at, options) in members.into_iter().enumerate() {
+            let credentials = Credentials::new(security, at);
+            let me = Identity::new(credentials.id(at), 1);
+            let start = Start { now: START, me, addr: at as u64, contacts: Vec::from_iter((at > 0).then_some(0)) };
+            cluster.members.push(Member::start(&start, options, credentials, Disk::default()));
+        }
+        if !is_cold {
+            cluster.run(JOIN_TIME);
+        }
+        cluster
+    }
+
+    pub(super) fn has_fuel(&self) -> bool {
+        self.fuel > 0
+    }
+
+    pub(super) fn check(&self) {
+        self.members.iter().for_each(|member| member.subject.check_limits());
+    }
+
+    pub(super) fn wait(&mut self, input: &mut Input<'_>) {
+        let unit = [1, 4, 20, 100][input.below(4)];
+        self.run(Duration::from_millis(unit * u64::from(input.byte())));
+    }
+
+    /// Advances the clock without running the members, as if their machine had been stopped. Rarely, it goes to
+    /// the end of time.
+    pub(super) fn jump(&mut self, input: &mut Input<'_>) {
+        let unit = [1, 10, 600, 86_400][input.below(4)];
+        match input.byte() {
+            count @ 0..250 => self.now += Duration::from_secs(unit * (1 + u64::from(count))),
+            _ => {
+                self.now = self.now.max(Instant::from_micros(u64::MAX - input.number()));
+                self.must_recover = false;
+            }
+        }
+        self.run(Duration::ZERO);
+    }
+
+    pub(super) fn run(&mut self, time: Duration) {
+        self.run_until(time, |_| false);
+    }
+
+    /// Runs until `is_done` returns true. Returns false if the time or the fuel runs out first.
+    pub(super) fn run_until(&mut self, time: Duration, is_done: impl Fn(&[Member]) -> bool) -> bool {
+        let end = self.now + time;
+        while self.has_fuel() {
+            while self.has_fuel() && self.flights.front().is_some_and(|(arrival, _)| *arrival <= self.now) {
+                let Some((_, flight)) = self.flights.pop_front() else { break };
+                self.intercept(flight);
+            }
+            for at in 0..self.members.len() {
+                if self.members[at].due.is_some_and(|due| due <= self.now) {
+                    self.settle(at);
+                }
+            }
+            if is_done(&self.members) {
+                return true;
+            }
+            if self.now >= end {
+                break;
+            }
+            let deadlines = self.members.iter().filter(|member| !member.is_paused).filter_map(|member| member.due);
+            let arrival = self.flights.front().map(|(arrival, _)| *arrival);
+            self.now = self.now.max(deadlines.chain(arrival).fold(end, Instant::min));
+        }
+        false
+    }
+
+    /// Hands a packet to its receiver. Returns whether that accepted it from the address of a live member.
+    pub(super) fn deliver(&mut self, mut flight: Flight) -> bool {
+        let member = &mut self.members[flight.to];
+        if member.is_paused || flight.lane == Lane::Stream && member.options.config.transport.stream.is_none() {
+            return false;
+        }
+        let is_member = member.node().members().at(&flight.source).is_some_and(|row| row.status.is_live());
+        let ignored = member.node().stats().ignored_sections;
+        let result = member.subject.deliver(self.now, flight.lane, flight.source, &mut flight.bytes);
+        let is_accepted = is_member && result.is_ok() && member.node().stats().ignored_sections == ignored;
+
+        self.fuel -= (flight.bytes.len() / TURN_BYTES) as isize;
+        self.settle(flight.to);
+        is_accepted
+    }
+
+    /// Lets a member do all that is due, and sends its packets.
+    pub(super) fn settle(&mut self, from: usize) {
+        let Self { now, members, faults, flights, fuel, .. } = self;
+        let size = members.len();
+        if members[from].is_paused {
+            return;
+        }
+        *fuel -= 1;
+        members[from].turn(*now, |addr, lane, bytes| {
+            let Some(route) = faults.route(*now, from, addr, lane, bytes.len()).filter(|it| it.to < size) else {
+                return;
+            };
+            let flight = Flight { from, source: route.source, to: route.to, lane, bytes: bytes.to_vec() };
+            let place = flights.partition_point(|(arrival, _)| *arrival <= route.arrival);
+            flights.insert(place, (route.arrival, flight));
+        });
+    }
+
+    pub(super) fn finish(mut self) -> Reached {
+        if self.must_recover {
+            self.recover();
+        }
+        for member in self.members {
+            member.subject.check();
+            member.stop();
+        }
+        self.attacker.reached()
+    }
+}

@@ -1,0 +1,108 @@
+//! Repeats steps with new ids, keys or numbers for as long as the members' memory grows. A table without eviction or a
+//! small leak then exceeds the memory bound within one input, while a bounded table ends the soak early.
+
+use std::ops::Range;
+
+use super::Step;
+use super::network::{Cluster, FUEL};
+use crate::input::{Input, Variation};
+use crate::subject::Subject;
+
+const MAX_SOAKS: usize = 2;
+const MAX_REPEATED_STEPS: usize = 6;
+const FIRST_ROUNDS: u32 = 8;
+const MAX_ROUNDS: u32 = 1 << 14;
+/// Each period doubles the number of rounds, so a growing container doubles its capacity about once per period. A
+/// period is flat if no member has grown by this many bytes per round.
+const MIN_GROWTH: i64 = 4;
+/// One flat period does not end the soak, because a container may have had spare capacity.
+const MAX_FLAT_PERIODS: usize = 2;
+/// After this many rounds, memory that grows for `STEADY_PERIODS` may outgrow its bound by `MAX_UNEXPLAINED` bytes.
+const WARM_UP_ROUNDS: u32 = 256;
+const STEADY_PERIODS: u32 = 3;
+const MAX_UNEXPLAINED: i64 = 64 << 10;
+/// The work that the first period may cause, and the work after which no other period begins.
+const FIRST_FUEL: isize = 2 * FUEL;
+const MAX_FUEL: isize = 150 * FUEL;
+
+impl Cluster {
+    /// Repeats the first few of `steps`, and returns the others.
+    pub(super) fn soak<'a>(&mut self, input: &mut Input<'_>, steps: &'a [&'a [u8]]) -> &'a [&'a [u8]] {
+        self.soaks += 1;
+        if self.soaks > MAX_SOAKS {
+            return steps;
+        }
+        let (repeated, rest) = steps.split_at(steps.len().min(1 + input.below(MAX_REPEATED_STEPS)));
+        let variation = Variation::choose(input);
+
+        let fuel = self.fuel;
+        let mut trends: Vec<Trend> = self.members.iter().map(|member| Trend::new(&member.subject)).collect();
+        let mut rounds = 0..FIRST_ROUNDS;
+        let mut spent = 0;
+        let mut flat_periods = 0;
+        while rounds.end <= MAX_ROUNDS && spent < MAX_FUEL && flat_periods < MAX_FLAT_PERIODS && self.has_fuel() {
+            let granted = FIRST_FUEL + 2 * spent;
+            self.fuel = granted;
+            rounds.clone().for_each(|round| self.repeat(repeated, variation.in_round(round)));
+            spent += granted - self.fuel;
+
+            flat_periods += 1;
+            for (trend, member) in trends.iter_mut().zip(&mut self.members) {
+                if trend.end_period(&mut member.subject, &rounds) {
+                    flat_periods = 0;
+                }
+            }
+            rounds = rounds.end..2 * rounds.end;
+        }
+        self.fuel = fuel - spent.min(FUEL / 2);
+        rest
+    }
+
+    fn repeat(&mut self, steps: &[&[u8]], variation: Variation) {
+        for step in steps {
+            if self.has_fuel() {
+                let mut input = Input::varied(step, variation);
+                self.step(Step::choose(&mut input), &mut input);
+            }
+        }
+    }
+}
+
+/// How one member's memory has developed during a soak.
+struct Trend {
+    held: i64,
+    /// Number of consecutive periods in which the memory has grown.
+    growing_periods: u32,
+    /// The distance to the memory bound at the end of the warm-up, and at the end of the previous period.
+    warm_headroom: Option<i64>,
+    headroom: i64,
+}
+
+impl Trend {
+    fn new(subject: &Subject) -> Self {
+        Self { held: subject.held(), growing_periods: 0, warm_headroom: None, headroom: 0 }
+    }
+
+    /// Returns whether the memory has grown. In a long soak, growth does not count if the node's contents explain it.
+    ///
+    /// A node with large contents has a wide margin to its bound, so this also checks that steady growth does not use
+    /// that margin up.
+    fn end_period(&mut self, subject: &mut Subject, rounds: &Range<u32>) -> bool {
+        let growth = subject.held() - std::mem::replace(&mut self.held, subject.held());
+        self.growing_periods = if growth >= MIN_GROWTH * rounds.len() as i64 { self.growing_periods + 1 } else { 0 };
+
+        if rounds.end < WARM_UP_ROUNDS {
+            return self.growing_periods > 0;
+        }
+
+        let headroom = subject.headroom();
+        let lost = *self.warm_headroom.get_or_insert(headroom) - headroom;
+        assert!(
+            lost <= MAX_UNEXPLAINED || self.growing_periods < STEADY_PERIODS,
+            "{lost} bytes of growth in {} rounds have no explanation",
+            rounds.end
+        );
+        let is_explained = std::mem::replace(&mut self.headroom, headroom) <= headroom;
+        self.growing_periods > 0 && (rounds.end <= 2 * WARM_UP_ROUNDS || !is_explained)
+    }
+}

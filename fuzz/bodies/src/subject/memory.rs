@@ -1,0 +1,198 @@
+//! Bounds a node's memory by what it holds: members, keys, messages, queued work and unread events.
+//!
+//! Each term uses the largest amount so far, because containers keep their capacity. Each weight is at least three
+//! times the size of an item, because a container that doubles briefly has both its old and its new allocation.
+
+use gossip_core::Node;
+
+/// Memory of an idle node, and of the tables whose sizes it does not report.
+const BASE: usize = 64 << 10;
+/// Memory that one call may use for temporary values, in addition to copies of what the node holds.
+const SCRATCH: usize = 64 << 10;
+
+/// Memory for each member or tombstone, with its profile and each protocol's state for it.
+const MEMBER: usize = 3072;
+/// Memory for each key's slots in the indexes, and for each writer.
+const KEY: usize = 768;
+/// Memory for each byte of the node's snapshot, which has its keys, values and runs of versions.
+const STORED_BYTE: usize = 6;
+/// Memory for each byte that the node reports for its message cache, reorder buffer and large payloads.
+const MESSAGE_BYTE: usize = 4;
+/// Memory for what the store remembers of an expired key after dropping it, and the total without a memory budget.
+const EXPIRED_KEY: usize = 1024;
+const MAX_EXPIRED: usize = 10 << 20;
+/// Memory for each entry of a queue.
+const QUEUED: usize = 512;
+/// Memory for each byte of input whose responses or events have not been polled.
+const UNPOLLED_BYTE: usize = 8;
+/// Memory for each byte of the longest input, which the node may keep while it reassembles, relays or retransmits.
+const LONGEST_BYTE: usize = 8;
+/// Memory for each byte of a restored snapshot. Its smallest parts are runs of one counter, each from another writer.
+const RESTORED_BYTE: usize = 16;
+
+/// The memory that a node has allocated, and what justifies it.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    /// Number of bytes that are allocated.
+    pub(super) held: i64,
+    /// Bytes of input since the node last had nothing to send.
+    unanswered: usize,
+    /// Bytes of input since the node last had no events.
+    unread: usize,
+    peaks: Peaks,
+}
+
+#[derive(Debug, Default)]
+struct Peaks {
+    members: usize,
+    keys: usize,
+    stored_bytes: usize,
+    has_expired_keys: bool,
+    expired_bytes: usize,
+    message_bytes: usize,
+    queued: usize,
+    directs: usize,
+    unpolled_bytes: usize,
+    longest_input: usize,
+    restored_bytes: usize,
+}
+
+impl Memory {
+    /// Records a packet or a command's payload that the node is about to receive.
+    pub(super) fn add_input(&mut self, len: usize) {
+        self.unanswered += len;
+        self.unread += len;
+        raise(&mut self.peaks.unpolled_bytes, self.unanswered + self.unread);
+        raise(&mut self.peaks.longest_input, len);
+    }
+
+    pub(super) fn add_snapshot(&mut self, len: usize) {
+        self.peaks.restored_bytes += len;
+    }
+
+    pub(super) fn on_drained(&mut self) {
+        self.unanswered = 0;
+    }
+
+    pub(super) fn on_events_read(&mut self) {
+        self.unread = 0;
+    }
+
+    /// Adds the allocations of one call, and checks them against the bound.
+    pub(super) fn record(&mut self, node: &Node<u64>, call: &allocation_counter::AllocationInfo) {
+        let most = self.held + call.bytes_max as i64;
+        self.held += call.bytes_current;
+        if call.count_total == 0 {
+            return;
+        }
+
+        self.peaks.update(node);
+        if !self.is_within_bound(most) {
+            self.peaks.measure_store(node);
+        }
+        let Self { held, peaks, .. } = &*self;
+        assert!(
+            self.is_within_bound(most),
+            "{held} bytes in memory and {most} during the call, but {} allowed for {peaks:?}",
+            peaks.bound()
+        );
+    }
+
+    /// Returns by how many bytes the memory is below its bound.
+    pub(super) fn headroom(&mut self, node: &Node<u64>) -> i64 {
+        self.peaks.measure_store(node);
+        self.peaks.bound() as i64 - self.held
+    }
+
+    fn is_within_bound(&self, most: i64) -> bool {
+        let bound = self.peaks.bound() as i64;
+        self.held <= bound && most <= 2 * bound + SCRATCH as i64
+    }
+}
+
+impl Peaks {
+    fn update(&mut self, node: &Node<u64>) {
+        let queues = node.queues();
+        let broadcast = queues.broadcast;
+        let lists = [queues.intents, broadcast.intents, broadcast.outbox, broadcast.flights, broadcast.announced];
+        self.members = queues.members.peak + queues.graves.peak;
+        self.queued = lists.iter().map(|fill| fill.peak).sum::<usize>() + broadcast.fetched.peak;
+
+        let kv = node.kv();
+        let message_bytes = broadcast.history_bytes.peak + broadcast.ordered_bytes.peak;
+        raise(&mut self.keys, kv.len() + kv.tombstones());
+        raise(&mut self.stored_bytes, kv.expired_bytes());
+        raise(&mut self.message_bytes, message_bytes + node.broadcasts().bulk_bytes());
+        raise(&mut self.directs, node.directs().pending());
+
+        self.has_expired_keys |= kv.expired_bytes() > 0;
+        if self.has_expired_keys {
+            let limit = node.memory_of_keys().map_or(MAX_EXPIRED, |(_, share)| share);
+            self.expired_bytes = limit.min(kv.revision() as usize * EXPIRED_KEY);
+        }
+    }
+
+    /// This takes time in proportion to the store, so it is called only when the result matters.
+    fn measure_store(&mut self, node: &Node<u64>) {
+        raise(&mut self.stored_bytes, node.snapshot().to_vec().len());
+    }
+
+    fn bound(&self) -> usize {
+        BASE + self.members * MEMBER
+            + self.keys * KEY
+            + self.stored_bytes * STORED_BYTE
+            + self.expired_bytes
+            + self.message_bytes * MESSAGE_BYTE
+            + self.queued * QUEUED
+            + self.directs * (QUEUED + self.longest_input)
+            + self.unpolled_bytes * UNPOLLED_BYTE
+            + self.longest_input * LONGEST_BYTE
+            + self.restored_bytes * RESTORED_BYTE
+    }
+}
+
+fn raise(peak: &mut usize, value: usize) {
+    *peak = value.max(*peak);
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_core::kv::Scope;
+    use gossip_core::{Config, Instant};
+
+    use crate::subject::Subject;
+
+    #[test]
+    #[should_panic = "bytes in memory"]
+    fn a_leak_of_4_kib_per_packet_exceeds_the_bound_within_32_packets() {
+        let mut subject = Subject::new(1, &Config::lan());
+        for _ in 0..32 {
+            subject.expect_input(100);
+            subject.run(|_| _ = vec![1_u8; 4096].leak());
+        }
+    }
+
+    #[test]
+    #[should_panic = "remain after the node was dropped"]
+    fn a_small_leak_is_found_when_the_node_stops() {
+        let mut subject = Subject::new(1, &Config::lan());
+        subject.run(|_| _ = vec![1_u8; 8].leak());
+        subject.stop();
+    }
+
+    #[test]
+    fn containers_may_double_and_keep_their_capacity() {
+        let mut subject = Subject::new(1, &Config::lan());
+        let keys = (0..5000_u32).map(u32::to_be_bytes);
+        for key in keys.clone() {
+            subject.run(|node| node.kv_mut(Instant::ZERO).set(Scope::Shared, &key, &key)).unwrap();
+            subject.read_events(|_, _| ());
+        }
+        for key in keys {
+            subject.run(|node| node.kv_mut(Instant::ZERO).delete(Scope::Shared, &key)).unwrap();
+            subject.read_events(|_, _| ());
+        }
+        assert!(subject.held() > 4 * super::BASE as i64, "the base does not explain {}", subject.held());
+        subject.stop();
+    }
+}
