@@ -122,3 +122,8 @@ layers_aggregates() {
 fuzz_targets() {
     or_skip fuzz/campaign.sh "$(size 10 60)"
 }
+
+fuzz_coverage() {
+    or_skip fuzz/coverage.sh
+    .ci/fuzz-coverage "$(commit_of "$latest_release")"
+}
