@@ -6,6 +6,7 @@ use gossip_core::wire::{section_sizes, tag};
 use gossip_core::{Config, Event};
 
 use crate::cluster::Cluster;
+use crate::cluster::meter::Meter;
 
 const PAYLOAD: &[u8] = b"last words";
 
@@ -97,4 +98,46 @@ fn a_receipt_counts_only_if_it_comes_from_a_members_address() {
     assert_eq!(cluster.nodes[&1].unconfirmed().messages, 1);
     cluster.forge(2, 1, &received).unwrap();
     assert_eq!(cluster.nodes[&1].unconfirmed().messages, 0);
+}
+
+const MESSAGES_PER_HAND_OVER: usize = 50;
+
+fn with_short_history(nodes: u64) -> Cluster {
+    let mut config = Config::lan();
+    config.broadcast.history_bytes = 64 << 10;
+    Cluster::lab(nodes, &config)
+}
+
+/// Lets node 1 publish a batch of messages and hand it over, several times.
+fn hand_over_repeatedly(cluster: &mut Cluster, times: usize) {
+    for _ in 0..times {
+        cluster.with(1, |node, now| {
+            for _ in 0..MESSAGES_PER_HAND_OVER {
+                node.broadcasts_mut(now).send(b"topic", PAYLOAD).unwrap();
+            }
+            node.hand_over(now);
+            // The meter counts only the events that are dropped in this call.
+            while node.poll_event().is_some() {}
+        });
+        cluster.run(1);
+    }
+}
+
+#[test]
+fn repeated_hand_overs_use_bounded_memory() {
+    let mut cluster = with_short_history(2);
+    hand_over_repeatedly(&mut cluster, 40);
+    cluster.meters.insert(1, Meter::default());
+    hand_over_repeatedly(&mut cluster, 120);
+
+    assert!(cluster.meters[&1].held < 32 << 10, "{} bytes", cluster.meters[&1].held);
+    assert_eq!(cluster.nodes[&1].unconfirmed().messages, 0);
+}
+
+#[test]
+fn repeated_hand_overs_report_evicted_messages_that_no_member_has() {
+    let mut cluster = with_short_history(1);
+    hand_over_repeatedly(&mut cluster, 40);
+    assert!(cluster.nodes[&1].broadcasts().history_len() < 900, "the history has evicted most messages");
+    assert_eq!(cluster.nodes[&1].unconfirmed().messages, 40 * MESSAGES_PER_HAND_OVER);
 }
