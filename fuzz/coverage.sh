@@ -28,7 +28,7 @@ done
 choose_targets "$@"
 if (($# == 0)); then
     for at in "${!targets[@]}"; do
-        [[ ! $(features_of "${targets[at]}") =~ agent|libp2p ]] || unset 'targets[at]'
+        [[ ! $(features_of "${targets[at]}") =~ agent|handlers|libp2p ]] || unset 'targets[at]'
     done
 fi
 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 build coverage -Cinstrument-coverage
