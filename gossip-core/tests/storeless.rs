@@ -222,10 +222,10 @@ fn tombstones_wait_for_absent_stores_but_not_for_storeless_members() {
 
 /// Node 1 is the oldest, floods its rate limit, and has `backlog` keys to send. Returns the joiner's keys once it is ready.
 #[cfg(feature = "broadcast")]
-fn join_throttled_cluster(has_other_store: bool, backlog: usize, seconds: u64) -> Option<usize> {
+fn join_throttled_cluster(seed: u64, has_other_store: bool, backlog: usize, seconds: u64) -> Option<usize> {
     let mut cluster = Cluster::empty();
     cluster.tick = TICK;
-    cluster.start(1, 1, Config { max_bytes_per_second: 4000, ..Config::lan() });
+    cluster.start(1, seed, Config { max_bytes_per_second: 4000, ..Config::lan() });
     cluster.start(2, 500, if has_other_store { Config::lan() } else { storeless() });
     write(&mut cluster, 1);
     // As in a rolling restart, another member has joined shortly before.
@@ -260,11 +260,15 @@ fn join_throttled_cluster(has_other_store: bool, backlog: usize, seconds: u64) -
 #[cfg(feature = "broadcast")]
 #[test]
 fn a_joiner_prefers_a_store_that_is_not_throttled() {
-    assert!(join_throttled_cluster(true, 300, 10).is_some_and(|keys| keys > 0));
+    for seed in 1..=crate::sized(12, 100) {
+        assert!(join_throttled_cluster(seed, true, 300, 10).is_some_and(|keys| keys > 0), "seed {seed}");
+    }
 }
 
 #[cfg(feature = "broadcast")]
 #[test]
 fn a_joiner_falls_back_on_the_only_store_although_it_is_throttled() {
-    assert_eq!(join_throttled_cluster(false, 2, 60), Some(3));
+    for seed in 1..=crate::sized(12, 100) {
+        assert_eq!(join_throttled_cluster(seed, false, 2, 15), Some(3), "seed {seed}");
+    }
 }

@@ -32,4 +32,9 @@ impl Joiners {
     pub(super) fn may_offer(&self, now: Instant) -> bool {
         now >= self.withhold_until
     }
+
+    /// Whether the member with this generation is the latest joiner, and still has time to find a better source.
+    pub(super) fn is_searching(&self, now: Instant, generation: u64) -> bool {
+        generation == self.latest && !self.may_offer(now)
+    }
 }

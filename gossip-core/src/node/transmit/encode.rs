@@ -223,6 +223,9 @@ impl<P: Peer> Node<P> {
     /// Key-value updates may then use half of the free bytes, or all of them if no membership updates are queued.
     /// Membership updates take the rest.
     fn fill_with_gossip(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
+        #[cfg(feature = "kv")]
+        let withholds_keys =
+            self.shared.pacing.is_saturated() && self.kv.withholds_keys_from(now, self.shared.table.row(row).member);
         let cx = &mut self.shared.cx(now);
         if self.membership.may_be_down(cx.table, row) {
             // The receiver may be down, so gossip would be wasted. Send only the report of its own failure, if there is
@@ -242,7 +245,9 @@ impl<P: Peer> Node<P> {
             }
             #[cfg(feature = "kv")]
             {
-                self.kv.piggyback_on_probe(cx, packet);
+                if !withholds_keys {
+                    self.kv.piggyback_on_probe(cx, packet);
+                }
                 cx.stats.kv_bytes += newly_written_bytes(packet);
                 self.monitor.piggyback_on_probe(cx, &self.kv, packet);
                 newly_written_bytes(packet);

@@ -86,6 +86,13 @@ impl Pacing {
         self.rate > 0 && self.bucket.missing() > self.depth / 2
     }
 
+    /// Whether traffic saturates the configured rate. The bucket then stays about half full, so [`Self::is_short`] is
+    /// false whenever a non-urgent packet is about to be sent.
+    #[cfg(feature = "kv")]
+    pub(crate) fn is_saturated(&self) -> bool {
+        self.configured > 0 && self.rate == self.configured && self.bucket.missing() > self.depth / 8 * 3
+    }
+
     /// Whether packets that are within their shares go first. That is so once the configured rate becomes scarce.
     ///
     /// They may overdraw the non-urgent half of the bucket by one datagram of `mtu` bytes. Otherwise, the lane that the
