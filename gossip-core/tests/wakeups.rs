@@ -1,4 +1,5 @@
-//! A node never requests two wake-ups for the same instant, which would make its driver busy-loop.
+//! A node causes no needless wake-ups. In particular, it never requests two for the same instant, which would make its
+//! driver busy-loop.
 
 use gossip_core::{Config, Identity, Instant, Node};
 
@@ -51,4 +52,27 @@ fn a_rate_limited_node_whose_socket_is_full_is_not_woken_again_immediately() {
         node.handle_timeout(now);
         assert!(node.poll_timeout().is_none_or(|next| next > now), "woken again at {now:?}");
     }
+}
+
+/// Each ping wakes two members, so a link that never has a queue must not be probed for every burst.
+#[cfg(feature = "broadcast")]
+#[test]
+fn few_datagrams_of_a_stream_on_a_fast_link_are_pings() {
+    use std::time::Duration;
+
+    use gossip_core::wire::{section_sizes, tag};
+
+    let mut cluster = crate::cluster::Cluster::lab(2, &Config::lan());
+    for batch in 0..300 {
+        if batch == 100 {
+            cluster.heard.clear();
+        }
+        cluster.with(2, |node, now| (0..32).for_each(|_| _ = node.broadcasts_mut(now).send(b"t", &[7; 100]).unwrap()));
+        cluster.run_for(Duration::from_millis(10));
+    }
+    let pings = cluster.heard.iter().filter(|(_, _, packet)| section_sizes(packet).any(|(tag, _)| tag == tag::PING));
+    let (pings, datagrams) = (pings.count(), cluster.heard.len());
+    assert!(pings * 20 < datagrams, "{pings} of {datagrams} datagrams are pings");
+    // The opposite fault is to overlook a link that slows down.
+    assert!(pings >= 10, "{pings} pings in two seconds");
 }
