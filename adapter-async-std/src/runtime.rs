@@ -55,7 +55,7 @@ impl Runtime for Reactor {
     }
 
     fn timer(&self, at: Instant) -> Alarm {
-        Alarm { timer: async_io::Timer::at(at), has_fired: false }
+        Alarm { timer: async_io::Timer::at(at), at, has_fired: false }
     }
 
     fn spawn(&self, work: Work) {
@@ -137,14 +137,19 @@ impl Stream for Connection {
 
 pub(crate) struct Alarm {
     timer: async_io::Timer,
+    at: Instant,
     /// `timer` is ready only once, but an alarm stays due until it is reset.
     has_fired: bool,
 }
 
 impl Timer for Alarm {
     fn reset(&mut self, at: Instant) {
-        self.timer.set_at(at);
-        self.has_fired = false;
+        // Setting the timer wakes the reactor, even if the time is the same.
+        if at != self.at || self.has_fired {
+            self.timer.set_at(at);
+            self.at = at;
+            self.has_fired = false;
+        }
     }
 
     fn poll_due(&mut self, cx: &mut Context<'_>) -> Poll<()> {
