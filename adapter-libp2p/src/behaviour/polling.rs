@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_core::Stream as _;
 use gossip_core::Lane;
@@ -11,9 +11,7 @@ use libp2p_swarm::ToSwarm;
 use super::{Behaviour, IDLE};
 use crate::event::{Action, Event};
 use crate::packets::{fill, receive};
-
-/// Minimum timer delay, matching the resolution of runtime timers.
-const RESOLUTION: Duration = Duration::from_millis(1);
+use crate::timer::RESOLUTION;
 
 impl Behaviour {
     /// Returns the time until which the node's events are held back, so that the swarm reads its connections.
@@ -44,15 +42,16 @@ impl Behaviour {
                 return Poll::Ready(ToSwarm::GenerateEvent(Event::Node(event)));
             }
 
-            let deadline = held_until.or(self.links.poll_timeout()).into_iter().chain(paused_until).min();
-            if let Some(deadline) = deadline.filter(|deadline| *deadline < self.timer_at) {
-                self.wake_by(deadline);
-            }
+            let deadlines = held_until.or(self.links.poll_timeout()).into_iter().chain(paused_until);
+            let deadline = deadlines.fold(self.next_turn, Instant::min);
             self.needs_turn |= self.driver.as_mut().is_some_and(|driver| driver.poll_wake(cx).is_ready());
             self.needs_turn |= !self.links.unreached.is_empty();
-            self.needs_turn |= Pin::new(&mut self.timer).poll(cx).is_ready();
+            self.needs_turn |= now >= self.next_turn;
             if !self.needs_turn && self.received.is_empty() && self.unreached.is_empty() {
-                return Poll::Pending;
+                if self.timer.poll_until(cx, now, deadline).is_pending() {
+                    return Poll::Pending;
+                }
+                self.needs_turn = true;
             }
             if turned {
                 // Let the connections take the queued packets, and other tasks run, before the next turn.
@@ -75,7 +74,8 @@ impl Behaviour {
             received.clear();
             unreached.clear();
             self.needs_turn = false;
-            return self.wake_by(Instant::now() + IDLE);
+            self.next_turn = Instant::now() + IDLE;
+            return;
         };
 
         let mut lookups = Vec::new();
@@ -101,16 +101,7 @@ impl Behaviour {
         self.needs_turn = more;
         // Dropping the driver ends all streams. The connections still send the queued packets.
         self.driver.take_if(|driver| !more && driver.has_left());
-        self.wake_by(deadline.unwrap_or_else(|| Instant::now() + IDLE));
-    }
-
-    fn wake_by(&mut self, deadline: Instant) {
-        // Each reset wakes the timer thread, so reset only a timer that would fire too late. An early one is harmless.
         let now = Instant::now();
-        let deadline = deadline.max(now + RESOLUTION);
-        if deadline < self.timer_at || self.timer_at <= now {
-            self.timer.reset(deadline - now);
-            self.timer_at = deadline;
-        }
+        self.next_turn = deadline.unwrap_or(now + IDLE).max(now + RESOLUTION);
     }
 }
