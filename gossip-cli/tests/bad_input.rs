@@ -13,6 +13,15 @@ fn an_unknown_configuration_key_is_refused_by_file_line_and_key() {
 }
 
 #[test]
+fn a_configuration_in_another_format_is_refused_with_the_word_toml() {
+    let site = Site::new();
+    for (text, advice) in [("\n{\"server\": true}", "TOML, not JSON"), ("server: true", "valid TOML")] {
+        let file = site.file("server.conf", text);
+        gossip(&["agent", "--config", &file, "--socket", &site.arg("s")]).refused(2, &[&file, advice]);
+    }
+}
+
+#[test]
 fn a_configuration_that_no_node_can_run_with_is_refused() {
     let site = Site::new();
     let file = site.file("bad.toml", "[transport]\ndatagram_mtu = 100\n");

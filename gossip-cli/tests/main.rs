@@ -71,6 +71,7 @@ mod siblings;
 mod small_packets;
 mod snapshots;
 mod stream_lane;
+mod switching;
 mod tasks;
 mod text_and_bytes;
 mod top;

@@ -113,6 +113,7 @@ In the file, 8080 means the text 8080, \"hello\" means hello, and \"8080\" means
 unless --plain-strings is given.
 Bytes, counters, sets and other types are written as by `gossip export`, such as
 {\"$gossip\": {\"type\": \"counter\", \"value\": 5}}. They replace everything in the key.
+Convert a dump from Consul or etcd first, as docs/switching.md shows.
 
 The whole file is validated first. If it contains an error, nothing is imported. A member imports its own keys, which
 are written as @NAME/KEY, and skips those of other members.";

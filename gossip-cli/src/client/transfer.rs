@@ -52,7 +52,10 @@ fn read(args: &ImportArgs) -> Result<Parsed, Failure> {
     let input = Input::file_or_stdin(file)?;
     let name = input.name.clone();
     let text = textfile::read_from(input, args.max_bytes, "an import (see --max-bytes)")?;
-    entries::parse(&text, args.key.as_deref(), &name)
+    let parsed = entries::parse(&text, args.key.as_deref(), &name);
+    let Some(warning) = entries::foreign_dump_warning(&text) else { return parsed };
+    // The warning comes first, because the agent may reject the entries for a less helpful reason.
+    parsed.inspect(|_| output::warn(&warning)).map_err(|failure| failure.hint(warning))
 }
 
 /// Removes the quotes of strings that hold JSON, or returns the warning that they stay.

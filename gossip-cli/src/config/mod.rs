@@ -82,7 +82,8 @@ pub(crate) fn print_default(json: bool) -> Result<(), Failure> {
 pub(crate) fn parse(text: &str) -> Result<File, Problem> {
     let mut table: Table = text.parse().map_err(|error: toml::de::Error| {
         let line = error.span().map(|span| spans::line_at(text, span.start));
-        Problem { line, message: error.message().to_string() }
+        let advice = if text.trim_start().starts_with('{') { "TOML, not JSON" } else { "valid TOML" };
+        Problem { line, message: format!("{}; the configuration must be {advice}", error.message()) }
     })?;
     units::normalise(&mut table, "").map_err(|(key, what)| problem(text, &key, what))?;
     let base = preset(text, table.remove("preset"))?;

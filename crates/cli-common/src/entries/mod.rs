@@ -4,11 +4,13 @@
 //! `hello` is `"hello"`, and `"8080"` in the file is the text with its quotes. A value that this rule would not restore
 //! byte for byte, also after a pass through `jq .`, is wrapped in a marked object: see [`MARK`](crate::change::MARK).
 
+mod foreign;
 mod json;
 mod read;
 mod stable;
 mod write;
 
+pub use foreign::foreign_dump_warning;
 pub use read::{Entry, Parsed, parse};
 pub use write::Writer;
 
