@@ -45,6 +45,10 @@ pub(crate) fn not_handed_over(owed: &Owed) {
         Owed::Letters(count) => {
             warn!("{count} unread messages are lost, because only an agent with --data-dir keeps them across restarts");
         }
+        Owed::Tasks(_) => warn!(
+            "not handed over to another member: {owed}; unless this member restarts with a data directory, those \
+             tasks or their results may be lost, so look for them with `gossip tasks --all` on another member"
+        ),
         _ => warn!("not handed over to another member: {owed}"),
     }
 }
