@@ -109,6 +109,23 @@ fn a_waiting_task_names_the_rest_of_its_worker_at_any_member() {
 }
 
 #[test]
+fn a_retry_that_waits_beside_an_idle_worker_names_it() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    let other = site.start("b", &["--join", agent.addr()]);
+    agent.wait_for_alive(&["b"]);
+    let shows = |text: &str| agent.poll(text, |it| it.run(&["tasks"]).ok().stdout.contains(text).then_some(()));
+
+    let _busy = agent.stream_of_text(&["work", "--can", "mail", "--slots", "1", "--", "sleep", "120"]);
+    agent.run(&["submit", "--can", "mail", "--text", "long"]).ok();
+    shows("running");
+
+    let _broken = other.stream_of_text(&["work", "--can", "mail", "--", "false"]);
+    agent.run(&["submit", "--can", "mail", "--text", "short"]).ok();
+    shows("attempts have failed on b, so it is waiting for a free slot on another worker");
+}
+
+#[test]
 fn the_key_of_the_committee_is_not_counted() {
     let site = Site::new();
     let agent = site.start("a", &[]);

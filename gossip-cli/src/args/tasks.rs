@@ -158,7 +158,8 @@ pub(crate) struct SubmitArgs {
     /// Start the task at most once, even during a partition. The committee authorizes the start; see `gossip committee`
     #[arg(long, conflicts_with = "retries")]
     pub(crate) once: bool,
-    /// Fail an attempt that takes longer than this
+    /// Make the worker stop and fail an attempt that takes longer than this. A suspended or hung worker process cannot
+    /// do so: its tasks stay running, and `gossip status` warns a minute later
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
     /// Delay the task by at least this long. --expires counts from the end of the delay

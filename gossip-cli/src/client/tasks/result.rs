@@ -9,7 +9,7 @@ use crate::output::{self, printable};
 /// Warns on standard error if a new task has fewer copies than promised.
 pub(super) fn warn_of_copies(task: &Task, prefix: &str) {
     if let Some(warning) = &task.warning {
-        let hint = "copies follow when members are back; `gossip members` shows who is missing";
+        let hint = "the task is replicated once more members are reachable; `gossip members` shows which are down";
         output::warn(&format!("{prefix}{}\nhint: {hint}", printable(warning)));
     }
 }

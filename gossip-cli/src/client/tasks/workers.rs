@@ -56,9 +56,13 @@ fn row(worker: &Worker, agent: &Info) -> Vec<String> {
     let skill_rests: Vec<String> = worker
         .skill_rests_ms
         .iter()
-        .map(|(skill, left)| format!("rests from {skill} for {}", seconds(*left)))
+        .map(|(skill, left)| format!("rests from {skill} for {} (backoff after failures)", seconds(*left)))
         .collect();
-    let notes = [rest.as_deref(), worker.avoided.then_some("avoided: see `gossip trust`"), worker.hot.then_some("hot")];
+    let notes = [
+        rest.as_deref(),
+        worker.avoided.then_some("avoided: see `gossip trust`"),
+        worker.hot.then_some("hot (above its CPU load limit)"),
+    ];
     vec![
         worker.name.clone(),
         worker.can.join(","),

@@ -304,6 +304,8 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
             Problem::SlowPaths | Problem::Limit => false,
             Problem::MembersDown | Problem::Partition => !has_missed_goodbyes,
             Problem::Coverage => is_quiet,
+            // The last few tasks of a worker may be those that the workload makes fail.
+            Problem::WorkerFailing => false,
             // A damaged consent stays on the disk until there is a committee.
             Problem::CommitteeLog => cx.facts.committee.is_some() || !cx.facts.damaged[node],
             Problem::MessagesLost => !cx.facts.has_gaps,
