@@ -67,6 +67,21 @@ fn the_agent_of_the_unit_says_when_it_is_ready_and_lets_its_group_in() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn readiness_is_sent_to_an_abstract_notify_socket() {
+    use std::os::linux::net::SocketAddrExt as _;
+
+    let site = Site::new();
+    let name = site.arg("notify");
+    let manager = UnixDatagram::bind_addr(&std::os::unix::net::SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+    manager.set_read_timeout(Some(PATIENCE)).unwrap();
+    let _agent = Agent::spawn_by(&site, "a", &["env", &format!("NOTIFY_SOCKET=@{name}")], &site.agent_args("a", &[]));
+    let mut message = [0; 64];
+    let len = manager.recv(&mut message).unwrap();
+    assert_eq!(&message[..len], b"READY=1\n");
+}
+
+#[test]
 fn an_agent_does_not_start_with_the_blank_copy_of_a_missing_credential() {
     let site = Site::new();
     let blank = crate::access::token_file(&site, "");
