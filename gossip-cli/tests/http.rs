@@ -115,6 +115,45 @@ fn what_is_not_there_or_too_long_is_refused() {
     assert_eq!(agent.http_json("PUT", "/v1/key", &json!({ "key": "k" })).status, 400);
 }
 
+/// Sends only the head of a write that waits for `100 Continue`.
+fn announce_body(agent: &Agent, len: usize) -> TcpStream {
+    let mut stream = agent.connect();
+    let headers = "Host: localhost\r\nContent-Type: application/json\r\nExpect: 100-continue";
+    write!(stream, "PUT /v1/key HTTP/1.1\r\n{headers}\r\nContent-Length: {len}\r\n\r\n").unwrap();
+    stream
+}
+
+#[test]
+fn excessive_body_is_rejected_instead_of_being_invited() {
+    let site = Site::new();
+    let agent = start(&site);
+    for is_sent_anyway in [false, true] {
+        let mut stream = announce_body(&agent, 8 << 20);
+        if is_sent_anyway {
+            stream.write_all(&vec![b' '; 8 << 20]).unwrap();
+        }
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert!(response.starts_with("HTTP/1.1 413") && response.contains("connection: close"), "{response}");
+    }
+}
+
+#[test]
+fn acceptable_body_is_invited_and_keeps_its_connection() {
+    let site = Site::new();
+    let agent = start(&site);
+    let body = json!({ "key": "k", "value": "v" }).to_string();
+    let mut stream = announce_body(&agent, body.len());
+    let mut interim = [0; 25];
+    stream.read_exact(&mut interim).unwrap();
+    assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
+
+    write!(stream, "{body}GET /v1/key?key=k HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+    let mut responses = String::new();
+    stream.read_to_string(&mut responses).unwrap();
+    assert_eq!(responses.matches("HTTP/1.1 200").count(), 2, "{responses}");
+}
+
 #[test]
 fn a_topic_that_begins_with_a_zero_byte_is_refused() {
     let site = Site::new();

@@ -65,6 +65,7 @@ mod reachability;
 mod recipes;
 mod reload;
 mod report;
+mod reverse_proxy;
 mod sealed;
 mod secrets;
 mod siblings;

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::BodyExt as _;
-use hyper::StatusCode;
 use hyper::body::{Body as _, Bytes, Incoming};
+use hyper::header::EXPECT;
+use hyper::http::request::Parts;
+use hyper::{StatusCode, Version};
 use tokio::time::{Instant, sleep};
 
 use super::budget::{CONTENTION_CHECK_INTERVAL, Reservation, SMALL};
@@ -17,6 +19,8 @@ use crate::{digits, task};
 
 /// Maximum time that a body may take to arrive, not counting the time that it waits for memory.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait for a body that was not invited with `100 Continue`. A client may send it regardless.
+const DECLINED_BODY_TIMEOUT: Duration = Duration::from_secs(1);
 /// A body that exceeds the limit by more than this factor is rejected without being drained.
 const SKIPPED: usize = 128;
 /// Bytes of a large `Content-Length` that must arrive before memory is reserved for the body.
@@ -32,13 +36,34 @@ pub(crate) struct Body {
     is_wrong: fn(&[u8]) -> bool,
     /// Whether the stall timeout applies even if no other request is waiting.
     has_stall_timeout: bool,
+    /// Whether the client is waiting for `100 Continue`, which hyper sends when the body is first read.
+    awaits_continue: bool,
     exchange: Arc<Exchange>,
 }
 
 impl Body {
     /// At most `max` bytes of the body are read.
     pub(crate) fn new(incoming: Incoming, max: usize, exchange: &Arc<Exchange>) -> Self {
-        Self { incoming, max, is_wrong: |_| false, has_stall_timeout: false, exchange: Arc::clone(exchange) }
+        Self {
+            incoming,
+            max,
+            is_wrong: |_| false,
+            has_stall_timeout: false,
+            awaits_continue: false,
+            exchange: Arc::clone(exchange),
+        }
+    }
+
+    /// Records whether the request has `Expect: 100-continue` (RFC 9110, section 10.1.1).
+    pub(crate) fn with_expectation(self, head: &Parts) -> Self {
+        let expects = head.headers.get(EXPECT).is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"100-continue"));
+        let awaits_continue = expects && head.version == Version::HTTP_11 && !self.incoming.is_end_stream();
+        Self { awaits_continue, ..self }
+    }
+
+    /// Whether the client is still waiting for permission to send the body.
+    pub(crate) fn awaits_continue(&self) -> bool {
+        self.awaits_continue
     }
 
     /// Discards the rest of the body once `is_wrong` matches the bytes so far. The parser then rejects that prefix.
@@ -63,6 +88,7 @@ impl Body {
 
     /// Discards the unread rest in the background. Otherwise the client's writes would fail before it reads the answer.
     pub(crate) fn skip_rest(self) {
+        let idle_timeout = if self.awaits_continue { DECLINED_BODY_TIMEOUT } else { STALL_TIMEOUT };
         let mut incoming = self.incoming;
         let mut left = self.max.saturating_mul(SKIPPED);
         if incoming.is_end_stream() || incoming.size_hint().lower() > left as u64 {
@@ -70,7 +96,7 @@ impl Body {
         }
         task::spawn(tokio::time::timeout(BODY_TIMEOUT, async move {
             while left > 0
-                && let Ok(Some(Ok(frame))) = tokio::time::timeout(STALL_TIMEOUT, incoming.frame()).await
+                && let Ok(Some(Ok(frame))) = tokio::time::timeout(idle_timeout, incoming.frame()).await
             {
                 left = left.saturating_sub(frame.data_ref().map_or(0, Bytes::len));
             }
@@ -98,9 +124,15 @@ impl Body {
     }
 
     /// Returns `None` for a body that is too long. It is read to its end without being kept, because many clients read
-    /// no answer before they have sent all (RFC 9112, section 9.6).
+    /// no answer before they have sent all (RFC 9112, section 9.6). A client that waits for `100 Continue` is answered
+    /// immediately.
     async fn collect(&mut self, mut reservation: Option<&mut Reservation>) -> Result<Option<Bytes>, ApiError> {
         let least = usize::try_from(self.incoming.size_hint().lower()).unwrap_or(usize::MAX);
+        if self.awaits_continue && least > self.max {
+            return Ok(None);
+        }
+        self.awaits_continue = false;
+
         let announced = self.announced();
         let skipped = self.max.saturating_mul(SKIPPED);
         let mut kept = (least <= self.max).then(Vec::new);
