@@ -1,5 +1,7 @@
 //! Members that are down: an operator sees the reason, and marks those that will not come back.
 
+use rustix::process::Signal;
+
 use crate::support::{Agent, Site};
 
 /// Starts agents with these names, which all see each other alive.
@@ -96,4 +98,21 @@ fn members_that_a_restarted_agent_misses_are_down_and_can_be_removed_together() 
     assert_eq!((several.stdout.as_str(), several.stderr.contains("nobody")), ("b is marked as left\n", true));
     assert_eq!(again.run(&["force-leave", "--all-down"]).ok().stdout, "c is marked as left\nd is marked as left\n");
     assert!(!again.run(&["status"]).stdout.contains("minority"));
+}
+
+#[test]
+fn paused_agent_logs_the_pause_and_its_refutation() {
+    let site = Site::with_failure_detection();
+    let agents = joined(&site, &["a", "b", "c"]);
+    agents[1].signal(Signal::STOP);
+    agents[0].poll("b down for 2 s", |agent| {
+        let down_ms = agent.ask(&["members", "--why", "b"])["members"][0]["why"]["down_ms"].as_u64();
+        down_ms.filter(|ms| *ms > 2000)
+    });
+    agents[1].signal(Signal::CONT);
+
+    for words in ["this process was paused for", "refuted"] {
+        agents[1].poll(words, |agent| agent.log().contains(words).then_some(()));
+    }
+    assert!(agents[1].run(&["report"]).ok().stdout.contains("was paused"));
 }

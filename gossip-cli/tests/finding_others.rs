@@ -84,6 +84,17 @@ fn a_member_that_the_others_see_elsewhere_says_so() {
 }
 
 #[test]
+fn copied_advertise_option_is_a_warning_that_leaves_the_agent_ready() {
+    let site = Site::new();
+    let a = site.start("a", &[]);
+    let b = site.start("b", &["--advertise", a.addr(), "--join", a.addr()]);
+    b.poll("the warning", |agent| (agent.get("/v1/status")["problems"][0]["kind"] == "advertise").then_some(()));
+    let status = b.run(&["status", "--ready"]).ok().stdout + &b.run(&["status"]).ok().stdout;
+    assert!(status.contains(a.addr()) && status.contains("--advertise"), "{status}");
+    assert_eq!(a.get("/v1/status")["status"], "ok");
+}
+
+#[test]
 fn an_address_that_is_used_again_does_not_make_two_clusters_one() {
     let site = Site::with_failure_detection();
     let a = site.start("a", &[]);

@@ -11,18 +11,23 @@ use gossip_member::{Kind, Owed, Problem, Profile};
 use crate::error::{Error, ErrorKind};
 use crate::lock;
 use crate::mesh::{Phase, Shared};
+use crate::pauses::{PauseLog, Totals};
 use crate::transport::Address;
 
 /// Time between two looks at the problems. A shorter problem may not be logged.
 const PROBLEM_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Logs when each kind of problem begins and ends, until the member leaves.
+/// Logs when each kind of problem begins and ends, and the member's own pauses, until the member leaves.
 pub(crate) async fn problems<P: Address>(shared: Arc<Shared<P>>) {
     let mut open = BTreeMap::new();
+    let mut pauses = PauseLog::default();
     while shared.runtime.timeout(PROBLEM_INTERVAL, shared.reached(Phase::Leaving)).await.is_none() {
         let problems = shared.all_problems();
         let now = shared.now();
 
+        for line in pauses.update(now, shared.handle.inspect(|node, _| Totals::of(node))) {
+            warn!("{line}");
+        }
         open.retain(|(kind, limit): &(Kind, Option<&str>), began| {
             let lasts = problems.iter().any(|problem| problem.kind == *kind && problem.limit == *limit);
             if !lasts {

@@ -2,6 +2,7 @@
 
 mod support;
 
+mod advertise;
 mod advice;
 mod contacts;
 mod delivery;
@@ -10,6 +11,8 @@ mod growth;
 mod health;
 mod inbox;
 mod minimal_members;
+mod pauses;
 mod queries;
 mod reachability;
+mod routes;
 mod seats;

@@ -40,13 +40,10 @@ fn summary(report: &Report) -> Vec<String> {
             0 => "  problems     none".into(),
             _ => format!("  problems     {} new; at least one was active for {}", n("problems"), span(troubled_ms)),
         },
-        format!(
-            "  members      {alive} alive; this agent: {} suspected, {} declared down",
-            n("suspicions"),
-            n("verdicts")
-        ),
-        format!("  traffic      sent {}B, received {}B", bytes("bytes_sent"), bytes("bytes_received")),
+        format!("  members      {alive} alive"),
     ];
+    lines.extend(failure_detection(&report.total.counts));
+    lines.push(format!("  traffic      sent {}B, received {}B", bytes("bytes_sent"), bytes("bytes_received")));
     let groups: [(&str, &[(&str, &str)]); 4] = [
         ("keys", &[("key_changes", "changes")]),
         (
@@ -84,6 +81,19 @@ fn summary(report: &Report) -> Vec<String> {
         lines.push(format!("               {}  problems", curve(report, |hour| hour.troubled_ms)));
     }
     lines
+}
+
+/// Describes the failures that this agent detected in others, and those that others detected in it.
+fn failure_detection(counts: &Counters) -> Vec<String> {
+    let n = |name: &str| counts.get(name).copied().unwrap_or(0);
+    let times = |name| if n(name) == 1 { "once".into() } else { format!("{} times", n(name)) };
+    let lines = [
+        ("suspicions", format!("this agent suspected another member of having failed {}", times("suspicions"))),
+        ("verdicts", format!("this agent declared another member down {}", times("verdicts"))),
+        ("refutations", format!("this agent refuted a report of its own failure {}", times("refutations"))),
+        ("paused_ms", format!("this agent's process was paused for at least {} in total", span(n("paused_ms")))),
+    ];
+    lines.into_iter().filter(|(name, _)| n(name) > 0).map(|(_, line)| format!("               {line}")).collect()
 }
 
 /// Describes a histogram of times: the mean, and the limits within which most and all of them lie.
@@ -153,6 +163,14 @@ mod tests {
         assert_eq!(text(20, [20; 3]).unwrap(), "took 42 ms on average; all within 50 ms");
         assert_eq!(text(20, [18, 19, 20]).unwrap(), "took 42 ms on average; 90 % within 50 ms; all within 5 s");
         assert_eq!(text(20, [17, 18, 18]).unwrap(), "took 42 ms on average; 90 % within 1 s; 2 over 5 s");
+    }
+
+    #[test]
+    fn verdicts_on_others_are_distinguished_from_those_on_this_agent() {
+        assert_eq!(failure_detection(&Counters::new()), Vec::<String>::new());
+        let text = failure_detection(&[("refutations".into(), 1), ("paused_ms".into(), 8200)].into()).join("\n");
+        assert!(text.contains("its own failure once") && text.contains("paused for at least 8 s"), "{text}");
+        assert!(!text.contains("another member"), "{text}");
     }
 
     #[test]

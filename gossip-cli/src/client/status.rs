@@ -14,7 +14,7 @@ use crate::exit::Failure;
 use crate::output::{self, printable};
 
 /// Problem kinds that suggest this agent may be cut off from some members.
-const APART: [&str; 5] = ["joining", "contact", "keyring", "isolated", "no_relay"];
+const APART: [&str; 6] = ["joining", "contact", "keyring", "isolated", "no_relay", "advertise"];
 
 pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
     let answer = client.call(&GetStatus).await?;

@@ -8,9 +8,14 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
+/// Minimum delay of a turn that counts as a pause. Shorter delays are routine on a busy machine.
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Turns {
     last_at: Instant,
+    /// The sum of all delays of at least [`MIN_PAUSE`].
+    paused: Duration,
     /// The most recent late turn. It is cleared by the first punctual turn after its grace period.
     late: Option<LateTurn>,
 }
@@ -31,7 +36,14 @@ impl Turns {
     /// A late turn is not a stall if the previous turn was late by a similar amount. Timers are postponed for a grace
     /// period after each stall, so they would otherwise never fire in a slow loop.
     pub(crate) fn record(&mut self, now: Instant, due: Instant, grace: Duration) -> bool {
+        let is_first = self.last_at == Instant::ZERO;
         let gap = now.since(core::mem::replace(&mut self.last_at, now));
+        // The first turn is late if the driver took long to start, which is not a pause.
+        let delay = now.since(due).min(gap);
+        if delay >= MIN_PAUSE && !is_first {
+            self.paused = self.paused.saturating_add(delay);
+        }
+
         // A slow loop sometimes happens to wake up just after `due`, and would then appear to have recovered. After a
         // late turn, the threshold for lateness therefore drops to `grace / 8`, provided that the gap between turns
         // still exceeds `grace` and has at most doubled.
@@ -43,6 +55,11 @@ impl Turns {
             self.late.take_if(|late| now >= late.grace_until);
         }
         is_stall
+    }
+
+    /// Returns the total duration of all pauses.
+    pub(crate) fn paused(&self) -> Duration {
+        self.paused
     }
 
     /// Returns the interval between iterations of a slow event loop, or zero if the loop meets its deadlines.

@@ -26,6 +26,9 @@ pub struct Route<P> {
     pub addr: Option<P>,
     /// Whether all packets use the stream lane.
     pub is_stream_only: bool,
+    /// Since when the member has been reachable only over the stream lane.
+    #[doc(hidden)]
+    pub stream_only_since: Option<Instant>,
     /// Whether the member reports that it is unreachable at its advertised address.
     pub is_behind_nat: bool,
     /// The live relays that the member advertises.
@@ -54,6 +57,7 @@ impl<P: Peer> Relay<P> {
                 via: None,
                 addr: self.nat.observed().cloned(),
                 is_stream_only: self.nat.is_stream_only(),
+                stream_only_since: self.nat.stream_only_since(),
                 is_behind_nat: true,
                 is_unreachable: relays.is_empty() && has_others,
                 is_only_way: relays.len() == 1 && has_others,
@@ -81,6 +85,17 @@ impl<P: Peer> Relay<P> {
         };
         let is_plain = via.is_none() && addr.is_none() && !is_stream_only && !is_behind_nat && !is_unreachable;
         let (is_only_way, via) = (via.is_some() && is_alone, via.and_then(id));
-        (!is_plain).then_some(Route { via, addr, is_stream_only, is_behind_nat, relays, is_unreachable, is_only_way })
+        let stream_only_routes = self.routes_of(table, row).filter(|it| is_stream_only && it.route.is_stream_only);
+        let stream_only_since = stream_only_routes.map(|routes| routes.stream_only_at);
+        (!is_plain).then_some(Route {
+            via,
+            addr,
+            is_stream_only,
+            stream_only_since,
+            is_behind_nat,
+            relays,
+            is_unreachable,
+            is_only_way,
+        })
     }
 }

@@ -241,6 +241,9 @@ impl<P: Peer> Relay<P> {
             }
             (routes.route.is_direct, routes.route.bound[0]) = (is_own, (!is_own).then_some(binding));
         }
+        if is_only && !routes.route.is_stream_only {
+            routes.stream_only_at = now;
+        }
         (routes.route.is_stream_only, routes.route.via, routes.verified_at, routes.retry) =
             (is_only, None, Some(now), Retry::soon(now));
         if routes.search.end(now) && was_direct && !is_only {

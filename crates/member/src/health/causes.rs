@@ -31,7 +31,7 @@ pub(crate) fn put_causes_first(problems: &mut [Problem], is_excluded: bool) {
     problems.sort_by_key(|problem| match problem.kind {
         Kind::Access if is_excluded => 0,
         Kind::Disk => 1,
-        Kind::Keyring => 2,
+        Kind::Keyring | Kind::Advertise | Kind::UdpBlocked => 2,
         _ => 3,
     });
     if is_excluded {

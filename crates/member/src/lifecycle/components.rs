@@ -2,7 +2,7 @@
 //!
 //! Those for tasks and the committee are in `services`.
 
-use gossip_core::lifecycle::{Contacts, Readiness};
+use gossip_core::lifecycle::{ContactFault, Contacts, Readiness};
 use gossip_core::{Instant, Node, Peer};
 
 use super::{Awaited, Component, Owed, UnsavedWrites};
@@ -46,12 +46,16 @@ impl<P: Peer> Component<P> for NodeComponent<'_, P> {
         let has_failed = self.readiness.has_failed(node, now);
         let mut problems = health::node::problems(node, now);
         #[cfg(feature = "access")]
-        problems.extend(health::access::problems(node, now, self.disk.is_some()));
+        problems.extend(health::access::problems(node, now, self.contacts, self.disk.is_some()));
         if self.readiness.knows_cluster() {
             problems.extend(health::node::alone_after_restart(node));
         }
         problems.extend(self.event_problems.problems(node, now));
-        for mut trouble in self.contacts.troubles(node, now) {
+        let troubles = self.contacts.troubles(node, now).into_iter();
+        let (conflicts, troubles): (Vec<_>, Vec<_>) =
+            troubles.partition(|trouble| trouble.reason == ContactFault::OtherAtOwnAddress);
+        problems.extend(conflicts.first().and_then(|conflict| health::address_conflict(node, conflict.since)));
+        for mut trouble in troubles {
             trouble.alone |= self.readiness.is_stranded();
             let obstacle = self.event_problems.obstacles.get(&trouble.name).map(String::as_str);
             problems.push(health::contact(&trouble, has_failed, obstacle));

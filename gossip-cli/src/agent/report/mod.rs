@@ -106,6 +106,8 @@ impl Recorder {
                 ("bytes_received", stats.bytes_received),
                 ("suspicions", stats.suspicions),
                 ("verdicts", stats.verdicts),
+                ("refutations", stats.refutations),
+                ("paused_ms", millis(node.paused().saturating_add(node.slept()))),
                 ("key_changes", node.kv().revision()),
                 ("message_gaps", stats.broadcast_gaps),
                 ("direct_delivered", stats.direct_delivered),

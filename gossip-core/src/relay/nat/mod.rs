@@ -61,6 +61,8 @@ pub(super) struct Nat<P> {
     /// Whether this node has had a relay since it was last observed at its advertised address.
     is_behind_nat: bool,
     is_stream_only: bool,
+    /// When this node last became stream-only.
+    stream_only_at: Instant,
     /// Whether a member has responded to datagrams during this discovery, and observed this node at its advertised
     /// address.
     is_seen_at_own_address: bool,
@@ -131,6 +133,7 @@ impl<P: Peer> Nat<P> {
             no_discovery_until: Instant::ZERO,
             is_behind_nat: false,
             is_stream_only: false,
+            stream_only_at: Instant::ZERO,
             is_seen_at_own_address: false,
             moved_from: None,
             publish_at: None,
@@ -159,6 +162,10 @@ impl<P: Peer> Nat<P> {
 
     pub(super) fn is_stream_only(&self) -> bool {
         self.is_stream_only
+    }
+
+    pub(super) fn stream_only_since(&self) -> Option<Instant> {
+        self.is_stream_only.then_some(self.stream_only_at)
     }
 
     pub(super) fn has(&self, row: MemberIndex) -> bool {
@@ -323,6 +330,9 @@ impl<P: Peer> Relay<P> {
             return;
         }
         let was_stream_only = core::mem::replace(&mut nat.is_stream_only, lane == Lane::Stream);
+        if nat.is_stream_only && !was_stream_only {
+            nat.stream_only_at = now;
+        }
         if lane == Lane::Datagram && path.addr == cx.table.row(ME).addr && nat.moved_from.is_none() {
             // The member sees this node at its advertised address, which suggests that no relay is needed. However,
             // members behind the same NAT see that address too. End discovery only if the member is a current or former
