@@ -54,6 +54,18 @@ pub(crate) fn not_handed_over(owed: &Owed) {
             "not handed over to another member: {owed}; unless this member restarts with a data directory, those \
              tasks or their results may be lost, so look for them with `gossip tasks --all` on another member"
         ),
+        Owed::Writes(_) => warn!(
+            "not handed over to another member: {owed}; unreplicated writes survive only if this member restarts with \
+             its data directory"
+        ),
+        Owed::Messages(_) => {
+            warn!("not handed over to another member: {owed}; without an acknowledgement, delivery is not guaranteed");
+        }
+        Owed::Answers(_) => warn!("not handed over to another member: {owed}; the callers will receive no response"),
+        Owed::Seat => warn!(
+            "not handed over to another member: {owed}; the committee has one voter fewer until this member returns \
+             or is replaced"
+        ),
         _ => warn!("not handed over to another member: {owed}"),
     }
 }
@@ -85,8 +97,12 @@ impl<'a, P: Address> Log<'a, P> {
             Event::Join { contact, result: Ok(live) } => {
                 info!("joined through {contact}: {live} live members");
             }
+            // After a restart, the contact may find this member before the join completes.
+            Event::Join { contact, result: Err(JoinError::NoAnswer) } if self.is_alive(contact) => {
+                debug!("the join request to {contact} has expired, but that member is already known to be alive");
+            }
             Event::Join { contact, result: Err(JoinError::NoAnswer) } if !self.is_alone() => {
-                info!("{contact} did not answer, but other members did");
+                info!("the contact (seed node) {contact} did not answer; this member has joined through other members");
             }
             Event::Join { contact, result: Err(JoinError::NoAnswer) } => {
                 let obstacle = crate::loopback::obstacle(self.bound, std::slice::from_ref(contact));
@@ -94,10 +110,10 @@ impl<'a, P: Address> Log<'a, P> {
                     "check that a member with the same --cluster label and --keyring runs there, and that no firewall \
                      blocks UDP; a contact that has reached membership.max_members does not answer either",
                 );
-                warn!("no answer from the contact {contact}, trying again: {hint}");
+                warn!("no answer from the contact (seed node) {contact}, retrying: {hint}");
             }
             Event::Partition { reachable, roster } => {
-                warn!("partition: {reachable} of {roster} members are reachable from here");
+                warn!("possible network partition: {reachable} of {roster} members are reachable from here");
             }
             Event::Healed { reachable, roster } => {
                 info!("the partition has healed: {reachable} of {roster} members are reachable");
@@ -136,8 +152,8 @@ impl<'a, P: Address> Log<'a, P> {
                     .with(|node, _| node.keyring().map(crate::secrets::key_names))
                     .unwrap_or_default();
                 warn!(
-                    "{peer} seals its packets by a key that is not in this keyring (its id begins with {mark:02x}, \
-                     and the keyring has {keys}); all members need the same keyring"
+                    "encryption key mismatch: {peer} seals its packets by a key that is not in this keyring (its id \
+                     begins with {mark:02x}, and the keyring has {keys}); all members need the same keyring"
                 );
             }
             Event::Namesake { id, winner, loser } => self.namesake(*id, winner, loser),
@@ -154,6 +170,12 @@ impl<'a, P: Address> Log<'a, P> {
 
     fn is_alone(&self) -> bool {
         self.shared.handle.with(|node, _| node.members().live() <= 1)
+    }
+
+    fn is_alive(&self, addr: &P) -> bool {
+        self.shared
+            .handle
+            .inspect(|node, _| node.members().iter().any(|it| it.addr == addr && it.status == Status::Alive))
     }
 
     fn namesake(&self, id: NodeId, winner: &Claimant<P>, loser: &Claimant<P>) {

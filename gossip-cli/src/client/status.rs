@@ -15,6 +15,8 @@ use crate::output::{self, printable};
 
 /// Problem kinds that suggest this agent may be cut off from some members.
 const APART: [&str; 6] = ["joining", "contact", "keyring", "isolated", "no_relay", "advertise"];
+/// Minimum number of samples for the line about messages. The `coverage` warning needs as many.
+const MIN_SAMPLES: usize = 8;
 
 pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
     let answer = client.call(&GetStatus).await?;
@@ -56,10 +58,11 @@ fn lines(health: &Health) -> Vec<String> {
     let Convergence { holding, known, oldest_ms, .. } = convergence;
     let held = writes_held(health);
     let oldest = oldest_ms.map(|ms| format!("; the oldest missing write is {} old", seconds(ms))).unwrap_or_default();
+    let progress = if holding < known && health.problems.is_empty() { " (replication is in progress)" } else { "" };
     let mut lines = vec![
         format!("{name}: {verdict}"),
         format!("  members      {}", members.collect::<Vec<_>>().join(", ")),
-        format!("  convergence  {holding} of {known} members have {held}{oldest}"),
+        format!("  convergence  {holding} of {known} members have {held}{oldest}{progress}"),
     ];
     for Lag { name, status, writes: count, bytes, lag_ms } in &convergence.lagging {
         let (writes, time) = (if *count == 1 { "write" } else { "writes" }, seconds(*lag_ms));
@@ -67,26 +70,24 @@ fn lines(health: &Health) -> Vec<String> {
             "               {name} ({status}) has been missing {count} {writes} (about {bytes} bytes) for {time}"
         ));
     }
-    if let Some(checks) = health.messages.as_ref().filter(|_| alive > 1) {
-        lines.push(format!("  messages     {}", coverage(checks, alive)));
-    }
+    lines.extend(coverage(health).map(|coverage| format!("  messages     {coverage}")));
     let (staleness, sent, received) =
         (seconds(convergence.staleness_ms), traffic.sent_per_second, traffic.received_per_second);
     let scope = if may_miss_members(health) { ", relative to the members that it can reach" } else { "" };
-    lines.push(format!("  staleness    this agent reads a state that is at most {staleness} old{scope}"));
+    lines.push(format!("  staleness    local reads are at most {staleness} stale{scope}"));
     lines.push(format!("  traffic      sent {sent} B/s, received {received} B/s on average since the start"));
     let BytesByProtocol { aggregates, broadcast, direct, map, membership, monitor } = traffic.sent_by_protocol;
     let bytes = [aggregates, broadcast, direct, map, membership, monitor];
     let total = bytes.iter().sum::<u64>().max(1);
-    let names = ["aggregates", "broadcast", "direct", "map", "membership", "monitor"];
+    let names = ["aggregates", "broadcast", "direct messages", "keys", "membership", "lag monitoring"];
     let shares = names.into_iter().zip(bytes.map(|bytes| bytes * 100 / total));
     let shares = shares.filter(|(_, percent)| *percent > 0).map(|(name, percent)| format!("{name} {percent} %"));
     let shares = shares.collect::<Vec<_>>().join(", ");
-    lines.extend((!shares.is_empty()).then(|| format!("               {shares}")));
+    lines.extend((!shares.is_empty()).then(|| format!("               sent by protocol: {shares}")));
     lines.extend(fullest(&health.limits).map(|limit| format!("  limits       {limit}")));
     if let Some(counters) = health.limits.iter().find(|limit| limit.name == "deleted_counters" && limit.used > 0) {
         lines.push(format!(
-            "               deleted counters keep the room of {} of {} keys",
+            "               tombstones of deleted counters keep the room of {} of {} keys until garbage collection",
             counters.used, counters.max
         ));
         lines.push(
@@ -98,7 +99,7 @@ fn lines(health: &Health) -> Vec<String> {
     let Health { expired_bytes, max_expired_bytes, .. } = health;
     if *expired_bytes > 0 {
         lines.push(format!(
-            "  expired      retained expired keys use {expired_bytes} of {max_expired_bytes} bytes; beyond that, the oldest are evicted"
+            "  expired      retained expired keys use {expired_bytes} of {max_expired_bytes} bytes; at that limit the oldest are evicted, which does not block writes"
         ));
     }
     for problem in &health.problems {
@@ -124,13 +125,22 @@ pub(crate) fn writes_held(health: &Health) -> &'static str {
 fn fullest(limits: &[LimitUsage]) -> Option<String> {
     let percent = |limit: &LimitUsage| 100.0 * limit.used as f64 / limit.max.max(1) as f64;
     let limit = limits.iter().max_by(|a, b| percent(a).total_cmp(&percent(b)))?;
-    Some(format!("highest usage is {}: {} of {} ({} %)", limit.name, limit.used, limit.max, percent(limit).floor()))
+    Some(format!(
+        "the most used limit is `{}`: {} of {} ({} %)",
+        limit.name,
+        limit.used,
+        limit.max,
+        percent(limit).floor()
+    ))
 }
 
-/// Estimates how many live members have the recent messages. One member may have answered several of the checks.
-fn coverage(checks: &RecentCoverage, alive: usize) -> String {
-    let reached = (alive * checks.have + checks.asked / 2) / checks.asked.max(1);
-    format!("about {reached} of {alive} live members have the recent messages; spot checks: {}", checks.asked)
+/// Describes the sampled deliveries of recent messages, if there are enough to mean something.
+fn coverage(health: &Health) -> Option<String> {
+    let RecentCoverage { have, asked, .. } = *health.messages.as_ref()?;
+    let is_harmless_miss = have < asked && !has_problem(health, Kind::Coverage);
+    let remark = if is_harmless_miss { "; an occasional miss is normal" } else { "" };
+    (asked >= MIN_SAMPLES && health.members.alive > 1)
+        .then(|| format!("{have} of {asked} sampled deliveries of published messages were confirmed{remark}"))
 }
 
 /// Milliseconds as seconds, with a tenth.
@@ -194,17 +204,20 @@ mod tests {
     }
 
     #[test]
-    fn the_line_about_messages_counts_members_and_not_questions() {
-        let text = text_of(&json!({ "members": { "alive": 2, "down": 5 }, "messages": { "have": 13, "asked": 13 } }));
-        assert!(text.contains("about 2 of 2 live members") && !text.contains("13 of 13"), "{text}");
-        let text = text_of(&json!({ "members": { "alive": 100 }, "messages": { "have": 24, "asked": 32 } }));
-        assert!(text.contains("about 75 of 100 live members"), "{text}");
+    fn line_about_messages_alarms_only_together_with_a_warning() {
+        let mut health = json!({ "members": { "alive": 3 }, "messages": { "have": 0, "asked": 1 } });
+        assert!(!text_of(&health).contains("messages"));
+        health["messages"] = json!({ "have": 31, "asked": 32 });
+        assert!(text_of(&health).contains("31 of 32 sampled") && text_of(&health).contains("is normal"));
+        health["messages"]["have"] = 8.into();
+        health["problems"] = json!([{ "kind": "coverage" }]);
+        assert!(text_of(&health).contains("8 of 32 sampled") && !text_of(&health).contains("is normal"));
     }
 
     #[test]
     fn an_agent_that_is_alone_after_a_restart_does_not_call_its_state_fresh() {
         let text = text_of(&json!({ "members": { "alive": 1 }, "problems": [{ "kind": "isolated" }] }));
-        assert!(text.contains("old, relative to the members that it can reach"), "{text}");
+        assert!(text.contains("stale, relative to the members that it can reach"), "{text}");
     }
 
     #[test]

@@ -14,15 +14,21 @@ fn why(member: &Member) -> String {
     let why = member.why.clone().unwrap_or_default();
     let ago = |ms: Option<u64>| ms.map(|ms| format!("{} ago", age(Duration::from_millis(ms))));
     let verdict = why.verdict.map(|verdict| {
-        let mut sentence = format!("held down {}, by {}", ago(why.down_ms).unwrap_or_default(), verdict.by.name);
+        let mut sentence =
+            format!("held down (declared failed) {}, by {}", ago(why.down_ms).unwrap_or_default(), verdict.by.name);
         if let Some(accused) = verdict.accused {
-            sentence += &format!("; accused by {}", accused.name);
+            sentence += &format!("; first accused by {}", accused.name);
         }
         let confirmed: Vec<String> = verdict.confirmed.into_iter().map(|person| person.name).collect();
-        if confirmed.is_empty() { sentence } else { sentence + &format!("; no answer to {}", confirmed.join(", ")) }
+        if confirmed.is_empty() {
+            sentence
+        } else {
+            sentence + &format!("; no answer to probes from {}", confirmed.join(", "))
+        }
     });
     let heard = || {
-        let pinged = ago(why.pinged_ms).map_or("no ping received from it".into(), |ago| format!("its last ping {ago}"));
+        let pinged =
+            ago(why.pinged_ms).map_or("no ping received from it".into(), |ago| format!("its last ping arrived {ago}"));
         let answers = why.round_trip_us.map(|us| age(Duration::from_micros(us)));
         answers.map_or(pinged.clone(), |time| format!("{pinged}; it answers within {time}"))
     };
@@ -80,12 +86,15 @@ mod tests {
         let person = |name: &str| json!({ "name": name, "id": "0" });
         let verdict = json!({ "by": person("b"), "accused": person("c"), "confirmed": [person("b"), person("c")] });
         let mut member = json!({ "status": "down", "local": false, "why": { "verdict": verdict, "down_ms": 12_000 } });
-        assert_eq!(why(&member), "held down 12 s ago, by b; accused by c; no answer to b, c");
+        assert_eq!(
+            why(&member),
+            "held down (declared failed) 12 s ago, by b; first accused by c; no answer to probes from b, c"
+        );
         member["status"] = "left".into();
-        assert!(why(&member).starts_with("marked as left; before, held down 12 s ago"));
+        assert!(why(&member).starts_with("marked as left; before, held down (declared failed) 12 s ago"));
         member["why"] = json!({ "verdict": null, "pinged_ms": 900, "round_trip_us": 250 });
         assert_eq!(why(&member), "it left the cluster");
         member["status"] = "alive".into();
-        assert_eq!(why(&member), "its last ping 900 ms ago; it answers within 250 µs");
+        assert_eq!(why(&member), "its last ping arrived 900 ms ago; it answers within 250 µs");
     }
 }

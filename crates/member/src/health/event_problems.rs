@@ -92,7 +92,10 @@ impl<P: Peer> EventProblems<P> {
             Problem::warning(
                 Kind::MessagesLost,
                 Some(gaps.since),
-                format!("messages were lost: local subscribers were notified of {}", count(gaps.detail, "gap", "gaps")),
+                format!(
+                    "published messages were lost: this agent missed them, and has reported {} to its subscribers",
+                    count(gaps.detail, "gap", "gaps")
+                ),
                 "`gossip reachability` tests the links; a larger broadcast.history keeps messages for longer",
             )
         });

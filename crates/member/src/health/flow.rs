@@ -16,17 +16,21 @@ pub(super) fn problems<P: Peer>(node: &Node<P>) -> impl Iterator<Item = Problem>
     };
 
     let waiting = (!slow.is_empty()).then(|| {
-        let message = format!("this agent's messages are waiting for slow members or readers: {}", names(&slow));
+        let message =
+            format!("publishing is slowed by backpressure from these members or their subscribers: {}", names(&slow));
         let next = format!("they slow down delivery to all other receivers; {next}");
         Problem::warning(Kind::SlowReceivers, None, message, next).with_extent(slow.len())
     });
     let lost = left_behind.iter().map(|it| it.missed).max().map(|missed| {
-        let message = format!("stuck members or readers have missed about {missed} messages: {}", names(&left_behind));
+        let message = format!(
+            "these members or their subscribers fell too far behind, and missed about {missed} published messages: {}",
+            names(&left_behind)
+        );
         Problem::warning(Kind::LeftBehind, None, message, next).with_extent(missed)
     });
     let missed = node.broadcasts().missed_by_readers();
     let stuck = (missed > 0).then(|| {
-        let message = format!("a reader on this agent was too slow and has missed {missed} messages");
+        let message = format!("a subscriber on this agent was too slow and has missed {missed} messages");
         Problem::warning(Kind::StuckReader, None, message, "check the programs that subscribe through this agent")
             .with_extent(missed)
     });
