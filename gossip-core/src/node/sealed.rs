@@ -26,6 +26,7 @@ impl From<Proof> for Origin {
     }
 }
 
+/// # Encryption
 impl<P: Peer> Node<P> {
     /// Sets the keyring, or replaces it at runtime. The node then drops packets that the keyring cannot decrypt,
     /// without responding to them. See [`Keyring`] for how to rotate keys without downtime.
