@@ -7,6 +7,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
 
+/// # Aggregates
 impl<P: Address> Mesh<P> {
     /// Contributes a number to an aggregate. The contribution counts for as long as this member is live.
     ///

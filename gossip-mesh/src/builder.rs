@@ -52,6 +52,7 @@ pub(crate) struct Wishes {
     pub(crate) committee: Option<gossip_member::Declared>,
 }
 
+/// # Starting a member
 impl Mesh<SocketAddr> {
     /// Creates a builder for a member over UDP and TCP. The name must be unique in the cluster: up to 64 letters,
     /// digits, `.`, `_` and `-`.

@@ -35,6 +35,7 @@ pub struct QueryStats {
     pub dropped: Vec<(&'static str, u64)>,
 }
 
+/// # Health and metrics
 impl<P: Address> Mesh<P> {
     /// Returns the current problems of this member and its cluster, as shown by `gossip status`. The list is empty if
     /// everything is healthy.

@@ -121,6 +121,7 @@ impl From<access::Invite> for Invite {
     }
 }
 
+/// # Invites and revocation
 impl<P: Address> Mesh<P> {
     /// Returns an invite to this cluster. Its first contacts are the host names among [`Mesh::contacts`], because names
     /// outlast addresses. Up to three addresses follow: members that are not behind NAT come first, and this one before

@@ -19,17 +19,8 @@ const MIN_DRAIN_TIME: Duration = Duration::from_secs(5);
 /// Time within which a runtime must run a task to count as running.
 const STALL_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// # Readiness and shutdown
 impl<P: Address> Mesh<P> {
-    /// Returns the lifecycle phase of this member.
-    pub fn phase(&self) -> Phase {
-        self.with(|services, _, _| services.phase())
-    }
-
-    /// Returns what this member is still waiting for before it becomes ready. The list is empty in all later phases.
-    pub fn awaited(&self) -> Vec<Awaited> {
-        self.with(|services, node, _| services.awaited(node))
-    }
-
     /// Waits until the member has reached a contact, has synchronised the cluster's keys and the committee's state, and
     /// is voting if it has a seat. Until then, local reads may miss an existing key or leader. A member with no contact
     /// other than itself may become ready alone.
@@ -60,9 +51,9 @@ impl<P: Address> Mesh<P> {
         Err(refusal.unwrap_or_else(|| self.shared.runtime.stopped_error()))
     }
 
-    /// Changes the [drain time](crate::Builder::drain_time). Call it before [`Mesh::drain`].
-    pub fn set_drain_time(&self, time: Duration) {
-        self.with(|services, _, _| services.set_drain_time(time));
+    /// Like [`Mesh::drain`], but only logs what could not be handed off.
+    pub async fn leave(&self) {
+        self.drain().await;
     }
 
     /// Shuts the member down gracefully and returns whatever it could not hand off. The member stops accepting work,
@@ -80,6 +71,32 @@ impl<P: Address> Mesh<P> {
     /// data directory. The directory is not deleted.
     pub async fn leave_for_good(&self) -> Vec<Owed> {
         self.drain_by(Services::leave_for_good).await
+    }
+
+    /// Changes the [drain time](crate::Builder::drain_time). Call it before [`Mesh::drain`].
+    pub fn set_drain_time(&self, time: Duration) {
+        self.with(|services, _, _| services.set_drain_time(time));
+    }
+
+    /// Waits until the member has stopped and released its data directory.
+    ///
+    /// # Errors
+    /// Returns an error if the member stopped for a reason other than [`Mesh::leave`], most notably a name conflict:
+    /// [`Namesake`](crate::ErrorKind::Namesake).
+    pub async fn stopped(&self) -> Result<()> {
+        self.shared.reached(Progress::Ended).await;
+        self.shared.await_orphaned_writes().await;
+        lock(&self.shared.fault).clone().map_or(Ok(()), Err)
+    }
+
+    /// Returns the lifecycle phase of this member.
+    pub fn phase(&self) -> Phase {
+        self.with(|services, _, _| services.phase())
+    }
+
+    /// Returns what this member is still waiting for before it becomes ready. The list is empty in all later phases.
+    pub fn awaited(&self) -> Vec<Awaited> {
+        self.with(|services, node, _| services.awaited(node))
     }
 
     async fn drain_by(&self, begin: fn(&mut Services<P>, &mut Node<P>, Instant)) -> Vec<Owed> {
@@ -122,21 +139,5 @@ impl<P: Address> Mesh<P> {
             Some(_) => self.shared.reached(Progress::Ended).await,
             None => self.shared.end(),
         }
-    }
-
-    /// Like [`Mesh::drain`], but only logs what could not be handed off.
-    pub async fn leave(&self) {
-        self.drain().await;
-    }
-
-    /// Waits until the member has stopped and released its data directory.
-    ///
-    /// # Errors
-    /// Returns an error if the member stopped for a reason other than [`Mesh::leave`], most notably a name conflict:
-    /// [`Namesake`](crate::ErrorKind::Namesake).
-    pub async fn stopped(&self) -> Result<()> {
-        self.shared.reached(Progress::Ended).await;
-        self.shared.await_orphaned_writes().await;
-        lock(&self.shared.fault).clone().map_or(Ok(()), Err)
     }
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use gossip_core::event_queue::Kind;
-use gossip_core::{Instant, Node, NodeId};
+use gossip_core::{Instant, NodeId};
 use gossip_handle::{Attached, Handle};
 use gossip_member::{Owed, Profile, Services};
 use tokio::sync::watch;
@@ -156,6 +156,7 @@ impl<P: Address> Shared<P> {
     }
 }
 
+/// # Name, tags and contacts
 impl<P: Address> Mesh<P> {
     /// Returns the name of this member.
     pub fn name(&self) -> &str {
@@ -205,33 +206,6 @@ impl<P: Address> Mesh<P> {
     pub fn set_contacts(&self, contacts: impl IntoIterator<Item: ToString>) {
         let contacts = contacts.into_iter().map(|contact| contact.to_string()).collect();
         self.with(|services, _, now| services.set_contacts(now, contacts));
-    }
-
-    /// Sleeps for the given duration on the member's clock. Works on any runtime.
-    pub async fn sleep(&self, time: std::time::Duration) {
-        self.shared.runtime.cooperate().await;
-        self.shared.runtime.sleep(time).await;
-    }
-
-    /// Keeps other members out of the data directory until the result is dropped, also after this one has ended. It is
-    /// for an application that has files of its own there.
-    #[doc(hidden)]
-    pub fn hold_data_dir(&self) -> impl Send + Sync + use<P> {
-        self.shared.disk.files()
-    }
-
-    /// Returns a handle to the underlying node, for direct messages, acknowledged writes and other low-level
-    /// operations. Writes through the handle return immediately and reach the journal within a second. Use
-    /// [`Mesh::write`] to wait for durability.
-    pub fn handle(&self) -> &Handle<P> {
-        &self.shared.handle
-    }
-
-    /// Locks the member's state machine, for everything that has no method here. `f` must be quick, must not call this
-    /// member, and must leave [`Services::poll`] to it.
-    #[doc(hidden)]
-    pub fn with<R>(&self, f: impl FnOnce(&mut Services<P>, &mut Node<P>, Instant) -> R) -> R {
-        self.shared.services.with(f)
     }
 }
 

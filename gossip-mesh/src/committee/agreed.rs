@@ -27,6 +27,7 @@ pub struct Agreed<T = Bytes> {
     pub version: u64,
 }
 
+/// # Linearizable keys
 impl<P: Address> Mesh<P> {
     /// Returns the linearizable key-value store that the committee maintains.
     ///

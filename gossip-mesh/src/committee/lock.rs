@@ -53,6 +53,7 @@ pub struct Leader {
     pub token: u64,
 }
 
+/// # Locks and leader election
 impl<P: Address> Mesh<P> {
     /// Acquires a distributed lock. Callers acquire it in request order and wait with no timeout.
     ///

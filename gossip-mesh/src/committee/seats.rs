@@ -17,6 +17,7 @@ const POLL_PAUSE: Duration = Duration::from_millis(10);
 /// Time for the seats to confirm their votes before a change.
 const CENSUS_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// # Bootstrapping and managing the committee
 impl<P: Address> Mesh<P> {
     /// Bootstraps a committee of these members, unless the cluster already has one. Waits until all of them are live
     /// and have consented. Every member may call this with the same names on every start.

@@ -19,6 +19,7 @@ impl<P: Address> Drop for Round<'_, P> {
     }
 }
 
+/// # Testing reachability
 impl<P: Address> Mesh<P> {
     /// Tests which members can reach each other. Waits until all have reported or the timeout expires.
     ///

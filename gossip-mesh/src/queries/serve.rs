@@ -35,6 +35,7 @@ pub struct Request<T = Bytes> {
     pub max_output: usize,
 }
 
+/// # Serving requests
 impl<P: Address> Mesh<P> {
     /// Registers a handler for requests and queries with this name, replacing any previous handler. Handler errors and
     /// panics are reported to the requesting member.

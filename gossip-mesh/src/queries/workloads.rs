@@ -14,6 +14,7 @@ const MAX_ASKED: usize = 256;
 /// Time for their answers.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// # Load of workers
 impl<P: Address> Mesh<P> {
     /// Queries up to 256 other members that have workers for their busy slots and the skills that they have paused
     /// after failures. A member is omitted if it does not respond within half a second, or runs version 0.1.3 or

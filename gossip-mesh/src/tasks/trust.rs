@@ -3,28 +3,16 @@
 use std::cmp::Reverse;
 
 use gossip_core::NodeId;
-use gossip_tasks::{Extras, Needs, RateError, Score, Task, TaskId, Verdict, rank_for_key};
+use gossip_tasks::{Needs, RateError, Score, TaskId, Verdict, rank_for_key};
 
-use super::submission::Submission;
 use super::{Queue, Submitted, parse_skill, unknown_task_error};
 use crate::error::{Error, Result};
 use crate::members::Member;
 use crate::mesh::Mesh;
 use crate::transport::Address;
 
+/// # Worker selection and trust
 impl<P: Address> Mesh<P> {
-    /// Like [`Mesh::submit_task`], with additional worker requirements: skills, tags, a routing key or a minimum trust
-    /// score.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`Mesh::submit_task`]. Also fails if the requirements exceed a limit.
-    #[deprecated(note = "use `enqueue`, which supports all options")]
-    pub async fn submit_with(&self, task: Task, needs: &Needs) -> Result<Submitted<P>> {
-        let mut extras = Extras::default();
-        extras.set_needs(needs).map_err(Error::invalid)?;
-        self.enqueue(Submission::from_parts(task, extras)).await
-    }
-
     /// Returns this member's trust score for another member, and the sources of that score.
     pub fn trust(&self, member: NodeId) -> Score {
         self.task_queue().with(|tasks, _, now| tasks.trust_mut().score(now, member))

@@ -116,6 +116,7 @@ impl<P: Address> Worker<P> {
     }
 }
 
+/// # Running tasks
 impl<P: Address> Mesh<P> {
     /// Starts a worker that runs the tasks of a skill, up to `slots` at a time. An error or a panic in the handler
     /// fails the attempt. Its future is dropped when the task is cancelled or times out, and when the [drain

@@ -8,10 +8,13 @@
 //! `null`, which matches `()` and `Option`. JSON has no NaN and no infinity: they are rejected, except inside an
 //! `Option`, where they become `None`.
 
+// Rustdoc lists the methods of `Mesh` in the order of these modules. The blank lines keep rustfmt from sorting them.
+mod topic;
+
 mod service;
+
 #[cfg(feature = "tasks")]
 mod skill;
-mod topic;
 
 pub use service::Service;
 #[cfg(feature = "tasks")]

@@ -18,6 +18,7 @@ pub struct Topic<T, P: Address = SocketAddr> {
     codec: Codec<T>,
 }
 
+/// # Typed messages, requests and tasks
 impl<P: Address> Mesh<P> {
     /// Like [`Mesh::topic`], for messages of one type.
     ///
