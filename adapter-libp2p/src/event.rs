@@ -14,7 +14,7 @@ pub(crate) type Action = ToSwarm<Event, Command>;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Event {
-    /// An event of the node. Direct messages only arrive through [`crate::Handle::inbox`].
+    /// An event of the node. Direct messages only arrive through [`crate::Handle::try_inbox`].
     Node(gossip_core::Event<Libp2pPeer>),
     /// A contact passed to [`crate::Behaviour::join`] without a PeerId could not be dialled or joined. Only the first
     /// failure is reported. The node keeps retrying.

@@ -8,7 +8,7 @@ use crate::time::Instant;
 /// A sans-IO protocol on top of a node, such as a task queue or a consensus group. The node's driver also drives its
 /// layers, by passing them every event and calling them when their deadlines expire.
 ///
-/// `gossip_handle::Handle::attach` does this for the async adapters, and `gossip_sim::lab` for simulated clusters.
+/// `gossip_handle::Handle::try_attach` does this for the async adapters, and `gossip_sim::lab` for simulated clusters.
 pub trait Layer<P: Peer> {
     /// Returns the port for this layer's direct messages. It must be less than [`crate::direct::PORTS`].
     fn port(&self) -> u8;

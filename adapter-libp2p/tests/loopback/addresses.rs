@@ -48,7 +48,7 @@ async fn members_that_learnt_of_each_other_by_gossip_alone_go_on_without_their_c
     let [b, c] = &nodes[..] else { panic!("two are left") };
     for (from, to) in [(b, c), (c, b)] {
         until(&from.handle, "the contact is gone", |cluster| live(cluster) == 2).await;
-        let mut inbox = to.handle.inbox(0, 1).unwrap();
+        let mut inbox = to.handle.try_inbox(0, 1).unwrap();
         let sent = from.handle.send_to(to.id(), 0, b"still there?").unwrap();
         within("an acknowledgement", sent).await.unwrap();
         assert_eq!(within("the message", inbox.recv()).await.unwrap().data[..], *b"still there?");

@@ -27,7 +27,7 @@ async fn full(keys: u32) -> Running {
 #[tokio::test]
 async fn eight_nodes_that_know_one_address_reach_each_other_in_all_pairs() {
     let nodes = cluster_with(sized(4, 8), slow_probes).await;
-    let mut inboxes: Vec<_> = nodes.iter().map(|node| node.handle.inbox(0, 16).unwrap()).collect();
+    let mut inboxes: Vec<_> = nodes.iter().map(|node| node.handle.try_inbox(0, 16).unwrap()).collect();
     for from in &nodes {
         for to in nodes.iter().filter(|to| to.peer != from.peer) {
             let status = |cluster: &Cluster| cluster.with(|node, _| node.members().get(to.id()).map(|it| it.status));

@@ -44,7 +44,7 @@ async fn send_to_all(from: &Member, members: &[Member]) {
 /// Each member broadcasts, and sends to each other one. Returns the most connections that any member has had.
 async fn exchange_messages(members: &[Member]) -> u32 {
     let mut topics: Vec<_> = members.iter().map(|it| it.handle.topic(b"news").unwrap()).collect();
-    let mut inboxes: Vec<_> = members.iter().map(|it| it.handle.inbox(0, members.len()).unwrap()).collect();
+    let mut inboxes: Vec<_> = members.iter().map(|it| it.handle.try_inbox(0, members.len()).unwrap()).collect();
     for from in members {
         from.handle.publish(b"news", &from.peer.to_bytes()).unwrap();
         send_to_all(from, members).await;
@@ -118,7 +118,7 @@ async fn connections_of_other_behaviours_stay_open_even_if_they_fill_the_budget(
         others[at].join(&contact);
         others[at].until_live(joined + 3).await;
     }
-    let _inboxes: Vec<_> = others.iter().map(|it| it.handle.inbox(0, 8).unwrap()).collect();
+    let _inboxes: Vec<_> = others.iter().map(|it| it.handle.try_inbox(0, 8).unwrap()).collect();
     for _ in 0..4 {
         send_to_all(&hub, &others).await;
     }
@@ -198,7 +198,7 @@ async fn a_hundred_members_join_under_a_limit() {
     println!("an idle member dials {:.1} times a second", idle(&members, 50).await);
 
     let mut topics: Vec<_> = members.iter().map(|it| it.handle.topic(b"news").unwrap()).collect();
-    let _inboxes: Vec<_> = members.iter().map(|it| it.handle.inbox(0, SIZE).unwrap()).collect();
+    let _inboxes: Vec<_> = members.iter().map(|it| it.handle.try_inbox(0, SIZE).unwrap()).collect();
     for from in (0..SIZE).step_by(25) {
         members[from].handle.publish(b"news", b"hello").unwrap();
         for (_, topic) in topics.iter_mut().enumerate().filter(|(at, _)| *at != from) {

@@ -108,7 +108,7 @@ async fn an_address_that_the_swarm_learns_is_dialled() {
 async fn streams_end_after_a_leave_while_the_swarm_goes_on() {
     let (a, b) = pair(Settings::default()).await;
     let mut topic = b.handle.topic(b"news").unwrap();
-    let mut inbox = b.handle.inbox(0, 1).unwrap();
+    let mut inbox = b.handle.try_inbox(0, 1).unwrap();
     b.handle.leave().await;
     assert!(within("the end of the topic", topic.recv()).await.is_none());
     assert!(within("the end of the inbox", inbox.recv()).await.is_none());

@@ -50,7 +50,7 @@ impl<P: Peer> CommitteeHandle<P> {
         let (log, found) = opened.map_err(|_| Error::Stopped)?.unzip();
         let (bytes, synced) = found.flatten().map(|found| (found.bytes, found.synced)).unzip();
         let client = handle.with(|node, now| Client::open(node, now, bytes.as_deref(), synced.unwrap_or(0), None));
-        let client = handle.attach(client).ok_or(Error::InUse)?;
+        let client = handle.try_attach(client).map_err(|_| Error::InUse)?;
         let host = client.clone();
         let committee = Self::hosted(move |f| host.with(f)).cooperating(handle.coop());
         let worker = committee.clone();

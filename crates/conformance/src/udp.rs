@@ -152,7 +152,7 @@ where
         // The first connection that claims to be b receives b's traffic.
         let stalled = lab.within("the preambles are exchanged", impersonate(lab, &node, &victim)).await;
 
-        let _inboxes = [&victim, &other].map(|member| lab.handle(member).inbox(0, 512).expect("an inbox"));
+        let _inboxes = [&victim, &other].map(|member| lab.handle(member).try_inbox(0, 512).expect("an inbox"));
         let sender = lab.handle(&node);
         let send = |to, data: &[u8]| sender.send_to(to, 0, data).expect("the node accepts the message");
         let longest = vec![7; 1_000_000];

@@ -11,8 +11,8 @@ use gossip_core::{Event, Instant, Layer, Node, Peer};
 
 use crate::handle::Handle;
 
-/// A protocol layered on the node, returned by [`Handle::attach`]. It is cheap to clone. It runs as long as the node,
-/// even if all clones are dropped.
+/// A protocol layered on the node, returned by [`Handle::try_attach`]. It is cheap to clone. It runs as long as the
+/// node, even if all clones are dropped.
 pub struct Attached<P: Peer, L> {
     handle: Handle<P>,
     slot: Arc<Slot<L>>,

@@ -14,7 +14,8 @@ use gossip_core::{Node, Peer};
 
 use crate::coop::Coop;
 
-/// The direct messages of one port, returned by [`crate::Handle::inbox`]. It also implements [`futures_core::Stream`].
+/// The direct messages of one port, returned by [`crate::Handle::try_inbox`]. It also implements
+/// [`futures_core::Stream`].
 ///
 /// Accepted messages are never dropped. Senders are notified when the inbox is full, and get the same response after it
 /// is dropped. With a memory budget, it may be full before it has reached its capacity.

@@ -13,8 +13,8 @@ use crate::transport::TransportStats;
 
 /// # Monitoring
 impl<P: Peer> Handle<P> {
-    /// Subscribes to all events from now on, except direct messages and their outcomes, which only [`Handle::inbox`]
-    /// and [`Handle::send_to`] provide. On a closed node, the subscription ends immediately.
+    /// Subscribes to all events from now on, except direct messages and their outcomes, which only
+    /// [`Handle::try_inbox`] and [`Handle::send_to`] provide. On a closed node, the subscription ends immediately.
     pub fn events(&self) -> Events<P> {
         self.filtered_events(EventFilter::default()).cooperating(self.coop())
     }

@@ -124,7 +124,7 @@ impl Bound {
     }
 
     /// Runs a node that was created with the same configuration as the options. `prepare` is called before the first
-    /// packet, for example to [attach](Handle::attach) a layer.
+    /// packet, for example to [attach](Handle::try_attach) a layer.
     pub fn start<T>(self, node: Node<SocketAddr>, prepare: impl FnOnce(&Handle<SocketAddr>) -> T) -> (UdpNode, T) {
         let (driver, handle) = drive(node, self.clock);
         let prepared = prepare(&handle);

@@ -4,14 +4,19 @@ use super::codec::{Encoded, Invalid};
 use super::routes::{Request, released};
 use super::{latest, types};
 
+#[doc(hidden)]
 #[deprecated(note = "use `gossip_api::current::Error`")]
 pub type ErrorAnswer = latest::Error;
+#[doc(hidden)]
 #[deprecated(note = "use `gossip_api::current::SubmitTask`")]
 pub type NewTask = latest::SubmitTask;
+#[doc(hidden)]
 #[deprecated(note = "use `gossip_api::current::SubmitTasks`")]
 pub type NewTasks = latest::SubmitTasks;
+#[doc(hidden)]
 #[deprecated(note = "use `gossip_api::current::EndTask`")]
 pub type RunEnd = latest::EndTask;
+#[doc(hidden)]
 #[deprecated(note = "use `gossip_api::current::EndTasks`")]
 pub type RunEnds = latest::EndTasks;
 

@@ -91,7 +91,7 @@ pub fn who_sends_to_a_full_inbox_waits_and_nothing_is_lost<A: Adapter>(adapter: 
         lab.config.direct.max_pending_per_peer = 16;
         let members = lab.cluster(&["a", "b"]).await;
         let (sender, receiver) = (lab.handle(&members[0]), &members[1]);
-        let Some(mut inbox) = lab.handle(receiver).inbox(3, 4) else { panic!("{}: no inbox", lab.title()) };
+        let Ok(mut inbox) = lab.handle(receiver).try_inbox(3, 4) else { panic!("{}: no inbox", lab.title()) };
         let mut under_way = Vec::new();
         let mut number = 0;
         let refusal = loop {

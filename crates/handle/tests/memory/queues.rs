@@ -62,7 +62,7 @@ fn a_budget_limits_the_bytes_of_unread_topics_and_inboxes() {
     let mut network = Network::default();
     let (a, b) = pair(&mut network, Some(128_000));
     let [mut slow, mut quick] = [(); 2].map(|()| b.topic(b"t").unwrap());
-    let inbox = b.inbox(0, 1000).unwrap();
+    let inbox = b.try_inbox(0, 1000).unwrap();
     for _ in 0..12 {
         a.publish(b"t", &[7; 1000]).unwrap();
         network.run(quick.recv()).unwrap().unwrap();

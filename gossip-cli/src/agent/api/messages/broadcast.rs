@@ -67,7 +67,7 @@ fn wait(publish: &Publish) -> Result<Option<(f64, Duration)>, ApiError> {
 /// The error for a request that is too long, if the limit for messages is the reason.
 pub(crate) fn too_long(state: &State, longest_body: usize) -> Option<ApiError> {
     let bulk = state.handle.inspect(|node, _| node.config().broadcast.bulk_bytes);
-    let refused = || state.handle.publish_with(SendOptions::new(), b"", &vec![0; longest_body]).err();
+    let refused = || state.handle.publish_bytes(SendOptions::new(), b"", vec![0; longest_body].into()).err();
     (bulk < longest_body).then(refused).flatten().map(|error| refusal(state, error))
 }
 
