@@ -28,7 +28,7 @@ use crate::membership::{MemberIndex, Table};
 use crate::path::congestion::uplink::Uplink;
 use crate::peer::Peer;
 use crate::random::Rng;
-use crate::stats::{Fill, Stats};
+use crate::stats::{QueueUsage, Stats};
 use crate::time::Instant;
 use crate::wire::{ClusterKey, Writer};
 
@@ -305,8 +305,8 @@ impl<P, I: Urgency> Intents<P, I> {
     }
 
     /// Returns the peak size and the limit of the datagram queue.
-    pub(crate) fn fill(&self) -> Fill {
-        Fill { peak: self.peak, limit: self.max }
+    pub(crate) fn fill(&self) -> QueueUsage {
+        QueueUsage { peak: self.peak, limit: self.max }
     }
 
     /// Number of queued datagrams.

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_core::kv::{Diff, Difference, End, KvError, Scope, Way};
+use gossip_core::kv::{Diff, DiffOutcome, DiffStrategy, Difference, KvError, Scope};
 use gossip_core::{Config, Event};
 
 use crate::cluster::{Cluster, id, is_lost};
@@ -70,7 +70,7 @@ fn keys_of_one_side_and_keys_with_other_versions_are_named_and_both_have_them_th
     let versions = |at: u64| cluster.nodes[&at].kv().versions(SHARED, b"both");
     let (here, there) = (versions(1), versions(2));
     let diff = compared(&mut cluster, 10 * SECOND);
-    assert_eq!((diff.end, diff.way), (End::Complete, Some(Way::Ranges)));
+    assert_eq!((diff.end, diff.way), (DiffOutcome::Complete, Some(DiffStrategy::Ranges)));
     let expected = [("both", true, true), ("of 1", true, false), ("of 2", false, true)];
     assert_eq!(named(&diff.differences), expected.map(|(key, here, there)| (key.to_string(), here, there)));
     assert_eq!((&diff.differences[0].here, &diff.differences[0].there), (&here, &there));
@@ -86,10 +86,10 @@ fn that_two_are_equal_takes_one_small_question_and_one_small_answer() {
         cluster.node(1).kv_mut(now).set(SHARED, &[at, 0], b"v").unwrap();
     }
     let first = compared(&mut cluster, 10 * SECOND);
-    assert_eq!((first.end, first.differences.len()), (End::Complete, 255));
+    assert_eq!((first.end, first.differences.len()), (DiffOutcome::Complete, 255));
     cluster.until(2, "both hold the same", equal);
     let diff = compared(&mut cluster, SECOND);
-    assert_eq!((diff.end, diff.way, diff.differences.len()), (End::Complete, Some(Way::Equal), 0));
+    assert_eq!((diff.end, diff.way, diff.differences.len()), (DiffOutcome::Complete, Some(DiffStrategy::Equal), 0));
     assert_eq!((diff.comparison.packets_sent, diff.comparison.packets_received), (1, 1));
     assert!(diff.comparison.bytes_sent <= 32 && diff.comparison.bytes_received <= 8, "{:?}", diff.comparison);
     assert_eq!((diff.exchange.packets_sent, diff.exchange.packets_received), (0, 0));
@@ -100,7 +100,7 @@ fn every_difference_of_thousands_is_found_though_a_tenth_of_the_packets_is_lost(
     let mut cluster = apart(|at, kv| (0..1500).for_each(|key| set(kv, &format!("{at} {key}"), &[7; 40])));
     cluster.lost = |number| is_lost(number, 100);
     let diff = compared(&mut cluster, 30 * SECOND);
-    assert_eq!(diff.end, End::Complete);
+    assert_eq!(diff.end, DiffOutcome::Complete);
     let sides = [1, 2].map(|at| {
         let mut keys: Vec<String> = (0..1500).map(|key| format!("{at} {key}")).collect();
         keys.sort();
@@ -126,7 +126,7 @@ fn few_differences_of_many_keys_are_found_by_cells() {
     cluster.run_for(SECOND);
     cluster.cut = |_, _| false;
     let diff = compared(&mut cluster, 10 * SECOND);
-    assert_eq!((diff.end, diff.way, diff.differences.len()), (End::Complete, Some(Way::Cells), 20));
+    assert_eq!((diff.end, diff.way, diff.differences.len()), (DiffOutcome::Complete, Some(DiffStrategy::Cells), 20));
     assert!(diff.differences.iter().all(|found| found.here.len() == 1 && found.there.len() == 1));
     assert!(diff.comparison.bytes_received < 2000, "{:?}", diff.comparison);
 }
@@ -135,7 +135,7 @@ fn few_differences_of_many_keys_are_found_by_cells() {
 fn a_value_that_fits_no_packet_is_named_too() {
     let mut cluster = apart(|at, kv| set(kv, &format!("of {at}"), &[at as u8; 20_000]));
     let diff = compared(&mut cluster, 10 * SECOND);
-    assert_eq!(diff.end, End::Complete);
+    assert_eq!(diff.end, DiffOutcome::Complete);
     assert_eq!(named(&diff.differences), [("of 1".into(), true, false), ("of 2".into(), false, true)]);
 }
 
@@ -154,7 +154,7 @@ fn a_key_that_was_deleted_here_differs_where_the_other_has_it_still() {
     cluster.run_for(SECOND);
     cluster.cut = |_, _| false;
     let diff = compared(&mut cluster, 10 * SECOND);
-    assert_eq!((diff.end, named(&diff.differences)), (End::Complete, vec![("k".into(), false, true)]));
+    assert_eq!((diff.end, named(&diff.differences)), (DiffOutcome::Complete, vec![("k".into(), false, true)]));
     cluster.until(2, "it is gone", |cluster| cluster.nodes[&2].kv().is_empty());
 }
 
@@ -163,7 +163,7 @@ fn who_does_not_answer_in_time_is_said_not_to() {
     let mut cluster = apart(|at, kv| set(kv, &format!("of {at}"), b"v"));
     cluster.cut = |_, _| true;
     let diff = compared(&mut cluster, 2 * SECOND);
-    assert_eq!((diff.end, diff.way, diff.differences.len()), (End::NoAnswer, None, 0));
+    assert_eq!((diff.end, diff.way, diff.differences.len()), (DiffOutcome::NoAnswer, None, 0));
     assert_eq!(diff.time, 2 * SECOND);
     assert!(diff.comparison.packets_sent >= 4, "{:?}", diff.comparison);
 }
@@ -196,5 +196,5 @@ fn all_siblings_of_a_long_key_are_named() {
     cluster.cut = |_, _| false;
     let diff = compared(&mut cluster, SECOND * 10);
     let counts: Vec<_> = diff.differences.iter().map(|found| (found.here.len(), found.there.len())).collect();
-    assert_eq!((diff.end, counts), (End::Complete, vec![(1, 2)]));
+    assert_eq!((diff.end, counts), (DiffOutcome::Complete, vec![(1, 2)]));
 }

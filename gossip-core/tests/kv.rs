@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use gossip_core::Config;
 #[cfg(feature = "values")]
-use gossip_core::kv::{Content, Pen};
+use gossip_core::kv::{Content, VersionAllocator};
 use gossip_core::kv::{KvError, Scope, Version, Writes};
 
 use crate::cluster::{Cluster, id, is_lost};
@@ -235,7 +235,7 @@ fn what_was_taken_singly_has_all_writes_of_a_transaction_and_of_a_change_and_no_
     let version = node.kv_mut(now).transact(&[(b"a", Some(b"1")), (b"b", Some(b"2")), (b"a", None)]).unwrap();
     assert!(journal.push(node.kv(), version));
     // Nothing is left of the first element after the change.
-    let change = |content: &mut Content, pen: &mut Pen<'_>| {
+    let change = |content: &mut Content, pen: &mut VersionAllocator<'_>| {
         content.set().add(pen, b"x"[..].into());
         content.set().remove(&b"x"[..].into());
         content.set().add(pen, b"y"[..].into());

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_core::Config;
-use gossip_core::kv::{Content, Pen, Scope, Typed};
+use gossip_core::kv::{Content, Scope, Typed, VersionAllocator};
 use proptest::prelude::*;
 
 use crate::cluster::Cluster;
@@ -120,7 +120,8 @@ impl Run {
                 }
             }
             Step::Count { at, amount } => {
-                let count = |content: &mut Content, pen: &mut Pen<'_>| content.counter().add(pen, amount.into());
+                let count =
+                    |content: &mut Content, pen: &mut VersionAllocator<'_>| content.counter().add(pen, amount.into());
                 cluster.node(at).kv_mut(now).update(SHARED, b"count", count).unwrap();
                 model.count += i128::from(amount);
             }

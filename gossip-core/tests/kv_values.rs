@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use gossip_core::kv::{Blob, Content, Expect, KvError, Pen, Scope, Typed, Version, WriteOptions};
+use gossip_core::kv::{Blob, Content, Expect, KvError, Scope, Typed, Version, VersionAllocator, WriteOptions};
 use gossip_core::{Config, Event};
 
 use crate::cluster::{Cluster, id};
@@ -82,7 +82,9 @@ fn what_members_count_at_the_same_time_adds_up() {
     for round in 0..20 {
         for at in 1..=3 {
             let now = cluster.now;
-            let count = |content: &mut Content, pen: &mut Pen<'_>| content.counter().add(pen, at as i64 - round % 2);
+            let count = |content: &mut Content, pen: &mut VersionAllocator<'_>| {
+                content.counter().add(pen, at as i64 - round % 2);
+            };
             cluster.node(at).kv_mut(now).update(SHARED, b"n", count).unwrap();
         }
         cluster.run_for(Duration::from_millis(7));
@@ -110,7 +112,7 @@ fn an_element_that_is_added_and_removed_at_the_same_time_is_there_or_not_as_the_
     let mut cluster = Cluster::joined(3, &Config::lan());
     let (red, blue) = (|| Blob::from(&b"red"[..]), || Blob::from(&b"blue"[..]));
     let now = cluster.now;
-    let both = |content: &mut Content, pen: &mut Pen<'_>| {
+    let both = |content: &mut Content, pen: &mut VersionAllocator<'_>| {
         for element in [red(), blue()] {
             content.set().add(pen, element.clone());
             content.strict_set().add(pen, element);
@@ -119,7 +121,7 @@ fn an_element_that_is_added_and_removed_at_the_same_time_is_there_or_not_as_the_
     cluster.node(1).kv_mut(now).update(SHARED, b"s", both).unwrap();
     settle(&mut cluster);
     apart(&mut cluster, |at, node, now| {
-        let change = |content: &mut Content, pen: &mut Pen<'_>| match at {
+        let change = |content: &mut Content, pen: &mut VersionAllocator<'_>| match at {
             1 => {
                 assert!(content.set().remove(&red()) && content.strict_set().remove(pen, red()));
             }
@@ -147,7 +149,7 @@ fn an_element_that_is_added_and_removed_at_the_same_time_is_there_or_not_as_the_
 
 #[test]
 fn maps_stand_in_maps_but_not_too_deep() {
-    fn nest(content: &mut Content, pen: &mut Pen<'_>, depth: u8) {
+    fn nest(content: &mut Content, pen: &mut VersionAllocator<'_>, depth: u8) {
         match depth {
             0 => content.counter().add(pen, 1),
             _ => content.map().update(pen, Blob::from(&b"f"[..]), |inner, pen| nest(inner, pen, depth - 1)),
@@ -226,7 +228,7 @@ fn a_snapshot_carries_values_of_all_kinds_over() {
     let mut cluster = Cluster::joined(1, &Config::lan());
     let now = cluster.now;
     let mut kv = cluster.node(1).kv_mut(now);
-    let fill = |content: &mut Content, pen: &mut Pen<'_>| {
+    let fill = |content: &mut Content, pen: &mut VersionAllocator<'_>| {
         content.counter().add(pen, -7);
         content.set().add(pen, Blob::from(&b"e"[..]));
         content.strict_set().add(pen, Blob::from(&b"e"[..]));

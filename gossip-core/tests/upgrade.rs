@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gossip_core::kv::{Blob, Content, Pen, Scope, Typed, WriteOptions};
+use gossip_core::kv::{Blob, Content, Scope, Typed, VersionAllocator, WriteOptions};
 use gossip_core::{Config, Identity, Instant, Lane, Node, NodeId};
 
 const SHARED: Scope = Scope::Shared;
@@ -47,7 +47,7 @@ fn fill(node: &mut Node<SocketAddr>) {
     kv.delete(SHARED, b"deleted").unwrap();
     let day = WriteOptions { expires: Some(DAY), expect: None };
     kv.set_with(SHARED, b"expires", b"v", &day).unwrap();
-    let mut update = |key: &str, change: &dyn Fn(&mut Content, &mut Pen<'_>)| {
+    let mut update = |key: &str, change: &dyn Fn(&mut Content, &mut VersionAllocator<'_>)| {
         kv.update(SHARED, key.as_bytes(), |content, pen| change(content, pen)).unwrap();
     };
     for amount in [5, -12] {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node};
 use gossip_member::Services;
-pub use gossip_member::{Awaited, Owed, Phase};
+pub use gossip_member::{Awaited, Phase, UnfinishedWork};
 use tokio::sync::oneshot;
 
 use crate::error::{ErrorKind, Result};
@@ -63,13 +63,13 @@ impl<P: Address> Mesh<P> {
     /// Draining takes at most 20 s, or the [drain time](crate::Builder::drain_time) plus 15 s if that is longer, not
     /// counting `membership.leave_timeout` and disk I/O. Shutdown continues if this future is dropped. If nothing drives
     /// the member's runtime or swarm any more, the call returns after that time without a hand-off.
-    pub async fn drain(&self) -> Vec<Owed> {
+    pub async fn drain(&self) -> Vec<UnfinishedWork> {
         self.drain_by(Services::leave).await
     }
 
     /// Like [`Mesh::drain`], but decommissions the member permanently. It gives up its committee seat even if it has a
     /// data directory. The directory is not deleted.
-    pub async fn leave_for_good(&self) -> Vec<Owed> {
+    pub async fn leave_for_good(&self) -> Vec<UnfinishedWork> {
         self.drain_by(Services::leave_for_good).await
     }
 
@@ -99,7 +99,7 @@ impl<P: Address> Mesh<P> {
         self.with(|services, node, _| services.awaited(node))
     }
 
-    async fn drain_by(&self, begin: fn(&mut Services<P>, &mut Node<P>, Instant)) -> Vec<Owed> {
+    async fn drain_by(&self, begin: fn(&mut Services<P>, &mut Node<P>, Instant)) -> Vec<UnfinishedWork> {
         if self.shared.advance_phase(Progress::Leaving) {
             #[cfg(feature = "tasks")]
             lock(&self.shared.tasks).close();

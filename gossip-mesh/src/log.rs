@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_core::{Claimant, Event, JoinError, MemberChange, MemberEvent, NodeId, Status};
-use gossip_member::{Kind, Owed, Problem, Profile};
+use gossip_member::{Kind, Problem, Profile, UnfinishedWork};
 
 use crate::error::{Error, ErrorKind};
 use crate::lock;
@@ -45,9 +45,9 @@ pub(crate) async fn problems<P: Address>(shared: Arc<Shared<P>>) {
     }
 }
 
-pub(crate) fn not_handed_over(owed: &Owed) {
+pub(crate) fn not_handed_over(owed: &UnfinishedWork) {
     match owed {
-        Owed::Letters(count) => {
+        UnfinishedWork::Letters(count) => {
             warn!("{count} unread messages are lost, because only an agent with --data-dir keeps them across restarts");
         }
         Owed::Tasks(_) => warn!(

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use gossip_core::event_queue::Kind;
 use gossip_core::{Instant, NodeId};
 use gossip_handle::{Attached, Handle};
-use gossip_member::{Owed, Profile, Services};
+use gossip_member::{Profile, Services, UnfinishedWork};
 use tokio::sync::watch;
 
 use crate::disk::{Disk, Files};
@@ -45,7 +45,7 @@ pub(crate) struct Shared<P: Address> {
     /// The reason why the node has ended by itself.
     pub(crate) fault: Mutex<Option<Error>>,
     /// The work that the member had not handed over when its node ended.
-    pub(crate) owed: Mutex<Vec<Owed>>,
+    pub(crate) owed: Mutex<Vec<UnfinishedWork>>,
     pub(crate) seen_at: Mutex<Option<P>>,
     pub(crate) disk: Disk,
     pub(crate) gauges: Gauges,

@@ -3,7 +3,7 @@
 use gossip_mesh::health::Kind;
 use gossip_mesh::node::Keyring;
 use gossip_mesh::testing::Network;
-use gossip_mesh::{Awaited, Mesh, Owed, Phase};
+use gossip_mesh::{Awaited, Mesh, Phase, UnfinishedWork};
 use tokio::time::{sleep, timeout};
 
 use crate::{S, sized};
@@ -131,7 +131,7 @@ fn partitioned_member_reports_what_it_could_not_hand_off() {
         a.map::<u32>("").set("lost", 1).await?;
         a.topic("news").publish("short").await?;
         a.topic("news").publish(vec![1; 100_000]).await?;
-        assert_eq!(timeout(6 * S, a.drain()).await?, [Owed::Writes(1), Owed::Messages(2)]);
+        assert_eq!(timeout(6 * S, a.drain()).await?, [UnfinishedWork::Writes(1), UnfinishedWork::Messages(2)]);
         Ok(())
     });
 }
@@ -214,7 +214,7 @@ fn the_last_member_without_a_disk_reports_its_seat_and_the_writes_that_no_disk_h
 
         first.map::<u32>("").set("unsaved", 1).await?;
         assert_eq!(first.drain().await, []);
-        assert_eq!(last.drain().await, [Owed::Writes(1), Owed::Seat]);
+        assert_eq!(last.drain().await, [UnfinishedWork::Writes(1), UnfinishedWork::Seat]);
         Ok(())
     });
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gossip_member::{Kind, Owed, Profile};
+use gossip_member::{Kind, Profile, UnfinishedWork};
 use gossip_mesh::committee::{Declared, Faults, Growth};
 use gossip_mesh::testing::{Network, Simulated};
 use gossip_mesh::{Builder, Cause, ErrorKind, Mesh, Result};
@@ -225,7 +225,7 @@ fn a_lost_committee_blocks_neither_a_start_nor_a_stop() {
         tokio::join!(net.crash(&b), net.crash(&c));
         let b = timeout(15 * S, ready(net.member("b"))).await??;
         assert!(!votes(&b) && !b.problems().is_empty());
-        assert!(a.drain().await.contains(&Owed::Seat));
+        assert!(a.drain().await.contains(&UnfinishedWork::Seat));
         Ok(())
     });
 }
@@ -261,7 +261,7 @@ fn a_seat_with_a_disk_is_reported_if_its_stop_ends_the_majority() {
 
         assert_eq!(c.drain().await, []);
         net.sleep(7 * S).await;
-        assert_eq!(b.drain().await, [Owed::Seat]);
+        assert_eq!(b.drain().await, [UnfinishedWork::Seat]);
         Ok(())
     });
 }

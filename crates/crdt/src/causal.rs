@@ -2,7 +2,7 @@
 
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::context::Context;
-use crate::dot::{Dot, Pen, Writer};
+use crate::dot::{Dot, DotAllocator, Writer};
 use crate::value::Value;
 
 /// A replica of one value, or a delta of it: both have the same form.
@@ -21,9 +21,9 @@ impl<W: Writer, V: Value<W>> Causal<W, V> {
     }
 
     /// Changes the value as `writer` and returns the result of `change`. None if the writer has no dots left.
-    pub fn write<R>(&mut self, writer: W, change: impl FnOnce(&mut V, &mut Pen<'_, W>) -> R) -> Option<R> {
-        let mut pen = Pen::new(writer, &mut self.context)?;
-        Some(change(&mut self.value, &mut pen))
+    pub fn write<R>(&mut self, writer: W, change: impl FnOnce(&mut V, &mut DotAllocator<'_, W>) -> R) -> Option<R> {
+        let mut allocator = DotAllocator::new(writer, &mut self.context)?;
+        Some(change(&mut self.value, &mut allocator))
     }
 
     /// Merges the state of another replica, or a delta.

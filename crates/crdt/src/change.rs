@@ -128,7 +128,7 @@ fn read_dots<W: Writer>(from: &mut Reader<'_>) -> Result<SmallVec<[Dot<W>; 1]>, 
 mod tests {
     use super::*;
     use crate::clock::Stamp;
-    use crate::dot::Pen;
+    use crate::dot::DotAllocator;
 
     type Key = Keyed<u64, u64, u32>;
     type Delta = Change<u64, u64>;
@@ -138,7 +138,7 @@ mod tests {
         key: &Key,
         writer: u64,
         last: u64,
-        change: impl FnOnce(&mut Content<u64, u64>, &mut Pen<'_, u64>),
+        change: impl FnOnce(&mut Content<u64, u64>, &mut DotAllocator<'_, u64>),
     ) -> Key {
         let mut key = key.clone();
         key.write(writer, last, change).unwrap();
@@ -166,14 +166,16 @@ mod tests {
 
     #[test]
     fn a_change_does_what_the_whole_key_does_and_costs_what_was_changed() {
-        let before = written(&Key::default(), 1, 0, |content, pen| (0..1000).for_each(|n| content.set().add(pen, n)));
-        let after = written(&before, 2, 0, |content, pen| {
+        let before = written(&Key::default(), 1, 0, |content, allocator| {
+            (0..1000).for_each(|n| content.set().add(allocator, n));
+        });
+        let after = written(&before, 2, 0, |content, allocator| {
             content.set().remove(&7);
-            content.set().add(pen, 1000);
+            content.set().add(allocator, 1000);
         });
         let change = change(&before, &after, Dot::new(2, 1), 1);
         assert!(change.size() < 30 && after.size() > 3000, "{} of {}", change.size(), after.size());
-        let mut other = written(&before, 3, 0, |content, pen| content.set().add(pen, 1001));
+        let mut other = written(&before, 3, 0, |content, allocator| content.set().add(allocator, 1001));
         let seen = [(1, 1000), (3, 1)];
         let whole = joined(&other, &seen, &after);
         assert_eq!(joined(&other, &seen, &change.complete(&other).unwrap()), whole);
@@ -182,8 +184,8 @@ mod tests {
 
     #[test]
     fn what_a_writer_adds_and_takes_away_again_is_gone_where_it_was_seen() {
-        let base = written(&Key::default(), 1, 0, |content, pen| content.set().add(pen, 1));
-        let first = written(&base, 2, 0, |content, pen| content.set().add(pen, 2));
+        let base = written(&Key::default(), 1, 0, |content, allocator| content.set().add(allocator, 1));
+        let first = written(&base, 2, 0, |content, allocator| content.set().add(allocator, 2));
         let second = written(&first, 2, 1, |content, _| _ = content.set().remove(&2));
         let removed = &dots(&first) - &dots(&second);
         let heads = base.heads().iter().copied().collect();
@@ -196,8 +198,8 @@ mod tests {
 
     #[test]
     fn what_was_removed_goes_whoever_added_it() {
-        let one = written(&Key::default(), 1, 0, |content, pen| content.set().add(pen, 1));
-        let before = written(&one, 2, 0, |content, pen| content.set().add(pen, 2));
+        let one = written(&Key::default(), 1, 0, |content, allocator| content.set().add(allocator, 1));
+        let before = written(&one, 2, 0, |content, allocator| content.set().add(allocator, 2));
         let after = written(&before, 3, 0, |content, _| _ = content.set().remove(&1));
         let seen = [(1, 1), (2, 1)];
         let change = change(&before, &after, Dot::new(3, 1), 1);
@@ -206,8 +208,8 @@ mod tests {
 
     #[test]
     fn who_does_not_know_the_base_makes_nothing_of_a_change() {
-        let before = written(&Key::default(), 1, 0, |content, pen| content.counter().add(pen, 5));
-        let after = written(&before, 2, 0, |content, pen| content.counter().add(pen, 1));
+        let before = written(&Key::default(), 1, 0, |content, allocator| content.counter().add(allocator, 5));
+        let after = written(&before, 2, 0, |content, allocator| content.counter().add(allocator, 1));
         let change = change(&before, &after, Dot::new(2, 1), 1);
         assert_eq!(change.complete(&Key::default()), None);
         assert_eq!(change.complete(&before).map(|key| key.content), Some(after.content));
@@ -218,7 +220,7 @@ mod tests {
     #[test]
     fn who_does_not_know_that_the_base_outlived_a_write_makes_nothing_of_a_change() {
         let set = |key: &Key, writer, last, value| {
-            written(key, writer, last, |content, pen| content.register().set(pen, Stamp::default(), value))
+            written(key, writer, last, |content, allocator| content.register().set(allocator, Stamp::default(), value))
         };
         let first = set(&Key::default(), 1, 0, 10);
         let before = set(&first, 2, 0, 20);
@@ -232,7 +234,7 @@ mod tests {
 
     #[test]
     fn a_change_that_shows_what_others_wrote_is_none() {
-        let before = written(&Key::default(), 1, 0, |content, pen| content.set().add(pen, 5));
+        let before = written(&Key::default(), 1, 0, |content, allocator| content.set().add(allocator, 5));
         let bytes =
             Delta { head: Dot::new(2, 1), base: SmallVec::new(), removed: SmallVec::new(), added: before.content };
         assert_eq!(Delta::from_bytes(&bytes.to_bytes()), Err(DecodeError::OutOfRange));

@@ -215,7 +215,7 @@ fn without(mine: &[(u64, u64)], theirs: &[(u64, u64)]) -> Runs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dot::Pen;
+    use crate::dot::DotAllocator;
 
     const A: u64 = 1;
     const B: u64 = 2;
@@ -256,11 +256,11 @@ mod tests {
     #[test]
     fn a_writer_counts_on_from_the_last_that_it_has_seen_of_itself() {
         let mut context = context(&[(1, 2), (7, 8)]);
-        let dot = Pen::new(A, &mut context).map(|mut pen| [pen.dot(), pen.dot()]);
+        let dot = DotAllocator::new(A, &mut context).map(|mut allocator| [allocator.dot(), allocator.dot()]);
         assert_eq!(dot, Some([Dot::new(A, 9), Dot::new(A, 10)]));
-        assert_eq!(Pen::new(B, &mut context).map(|mut pen| pen.dot()), Some(Dot::new(B, 1)));
+        assert_eq!(DotAllocator::new(B, &mut context).map(|mut allocator| allocator.dot()), Some(Dot::new(B, 1)));
         assert!(context.contains(&Dot::new(A, 10)) && context.contains(&Dot::new(B, 1)));
         context.insert_run(A, u64::MAX, u64::MAX);
-        assert!(Pen::new(A, &mut context).is_none());
+        assert!(DotAllocator::new(A, &mut context).is_none());
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::context::Context;
-use crate::dot::{Pen, Writer};
+use crate::dot::{DotAllocator, Writer};
 use crate::tally::Total;
 use crate::totals::Totals;
 use crate::value::{Value, kept_in};
@@ -35,8 +35,8 @@ pub struct Counter<W: Writer> {
 
 impl<W: Writer> Counter<W> {
     /// Adds `amount`. Between two resets, the sums of a writer's increments and decrements each stop at 2^64 - 1.
-    pub fn add(&mut self, pen: &mut Pen<'_, W>, amount: i64) {
-        self.totals.change(pen, |total, taken| {
+    pub fn add(&mut self, allocator: &mut DotAllocator<'_, W>, amount: i64) {
+        self.totals.change(allocator, |total, taken| {
             let (side, taken) = if amount < 0 { (&mut total.down, taken.down) } else { (&mut total.up, taken.up) };
             let counted = side.wrapping_sub(taken).saturating_add(amount.unsigned_abs());
             *side = taken.wrapping_add(counted);
@@ -44,13 +44,13 @@ impl<W: Writer> Counter<W> {
     }
 
     /// Replaces the value by that of another counter. It counts once, even if that counter is joined later.
-    pub(crate) fn rewrite(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
-        self.totals.reset_beside(pen, &other.totals);
+    pub(crate) fn rewrite(&mut self, allocator: &mut DotAllocator<'_, W>, other: &Self) {
+        self.totals.reset_beside(allocator, &other.totals);
         // A writer's total can reach 2^64, which takes two `i64` additions.
         let step = |amount: i128| amount.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
         let first = step(other.get());
-        self.add(pen, first);
-        self.add(pen, step(other.get() - i128::from(first)));
+        self.add(allocator, first);
+        self.add(allocator, step(other.get() - i128::from(first)));
     }
 
     /// The current value.
@@ -71,8 +71,8 @@ impl<W: Writer> Value<W> for Counter<W> {
     kept_in!(totals);
 
     /// Keeps a record of the removed totals.
-    fn reset(&mut self, pen: &mut Pen<'_, W>) {
-        self.totals.reset(pen);
+    fn reset(&mut self, allocator: &mut DotAllocator<'_, W>) {
+        self.totals.reset(allocator);
     }
 
     fn is_written(&self) -> bool {
@@ -109,14 +109,14 @@ mod tests {
     fn a_reset_makes_room_for_the_largest_counts_again() {
         let (mut context, mut counter) = (Context::new(), Counter::default());
         for _ in 0..5 {
-            let mut pen = Pen::new(1_u64, &mut context).expect("there are counters");
-            (0..3).for_each(|_| counter.add(&mut pen, i64::MAX));
+            let mut allocator = DotAllocator::new(1_u64, &mut context).expect("there are counters");
+            (0..3).for_each(|_| counter.add(&mut allocator, i64::MAX));
             assert_eq!(counter.get(), i128::from(u64::MAX));
-            (0..3).for_each(|_| counter.add(&mut pen, i64::MIN));
+            (0..3).for_each(|_| counter.add(&mut allocator, i64::MIN));
             assert_eq!(counter.get(), 0);
-            counter.add(&mut pen, i64::MAX);
+            counter.add(&mut allocator, i64::MAX);
             assert_eq!(counter.get(), 0, "it stops");
-            counter.reset(&mut pen);
+            counter.reset(&mut allocator);
             assert_eq!((counter.get(), counter.is_written()), (0, false));
         }
     }

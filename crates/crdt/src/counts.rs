@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
-use crate::{Codec, Content, Context, Dot, Pen, Typed, Value as _, Writer};
+use crate::{Codec, Content, Context, Dot, DotAllocator, Typed, Value as _, Writer};
 
 /// The tombstone of a deleted counter or sketch.
 #[doc(hidden)]
@@ -57,16 +57,16 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
     }
 
     /// Deletes expired content. Unlike a reset, this also discards ledgers and the earlier records of departed writers.
-    pub fn delete_expired(&mut self, pen: &mut Pen<'_, W>, is_gone: &dyn Fn(&W) -> bool) {
+    pub fn delete_expired(&mut self, allocator: &mut DotAllocator<'_, W>, is_gone: &dyn Fn(&W) -> bool) {
         for typed in &mut self.kinds {
             match typed {
-                Typed::Counter(counter) => counter.totals.delete_expired(pen, is_gone),
-                Typed::Sketch(sketch) => sketch.totals.delete_expired(pen, is_gone),
-                Typed::Map(map) => map.values.values_mut().for_each(|inner| inner.delete_expired(pen, is_gone)),
+                Typed::Counter(counter) => counter.totals.delete_expired(allocator, is_gone),
+                Typed::Sketch(sketch) => sketch.totals.delete_expired(allocator, is_gone),
+                Typed::Map(map) => map.values.values_mut().for_each(|inner| inner.delete_expired(allocator, is_gone)),
                 _ => (),
             }
         }
-        self.reset(pen);
+        self.reset(allocator);
     }
 
     pub(crate) fn has_ledger(&self) -> bool {

@@ -4,7 +4,7 @@ use core::fmt::Debug;
 
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::context::Context;
-use crate::dot::{Pen, Writer};
+use crate::dot::{DotAllocator, Writer};
 use crate::store::Dots;
 use crate::value::{Value, kept_in};
 
@@ -21,10 +21,10 @@ macro_rules! extremum {
 
         impl<W: Writer, T: Clone + Ord> $name<W, T> {
             /// Writes a value if it is better than all values seen here. Returns whether it was written.
-            pub fn set(&mut self, pen: &mut Pen<'_, W>, value: T) -> bool {
+            pub fn set(&mut self, allocator: &mut DotAllocator<'_, W>, value: T) -> bool {
                 let is_better = self.get().is_none_or(|best| value $beats *best);
                 if is_better {
-                    self.written.replace(&pen.dot(), value);
+                    self.written.replace(&allocator.dot(), value);
                 }
                 is_better
             }
@@ -44,7 +44,7 @@ macro_rules! extremum {
         impl<W: Writer, T: Clone + Codec + Debug + Ord> Value<W> for $name<W, T> {
             kept_in!(written);
 
-            fn reset(&mut self, _: &mut Pen<'_, W>) {
+            fn reset(&mut self, _: &mut DotAllocator<'_, W>) {
                 self.written.clear();
             }
         }

@@ -2,7 +2,7 @@
 
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::context::Context;
-use crate::dot::{Pen, Writer};
+use crate::dot::{DotAllocator, Writer};
 use crate::store::Dots;
 use crate::value::{Value, kept_in};
 
@@ -16,8 +16,8 @@ macro_rules! flag {
 
         impl<W: Writer> $name<W> {
             #[doc = $dotted_doc]
-            pub fn $dotted(&mut self, pen: &mut Pen<'_, W>) {
-                self.written.replace(&pen.dot(), ());
+            pub fn $dotted(&mut self, allocator: &mut DotAllocator<'_, W>) {
+                self.written.replace(&allocator.dot(), ());
             }
 
             #[doc = $plain_doc]
@@ -40,7 +40,7 @@ macro_rules! flag {
         impl<W: Writer> Value<W> for $name<W> {
             kept_in!(written);
 
-            fn reset(&mut self, _: &mut Pen<'_, W>) {
+            fn reset(&mut self, _: &mut DotAllocator<'_, W>) {
                 self.written.clear();
             }
         }

@@ -12,7 +12,7 @@ use crate::clock::Stamp;
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::content::Content;
 use crate::context::Context;
-use crate::dot::{Dot, Pen, Writer};
+use crate::dot::{Dot, DotAllocator, Writer};
 use crate::register::Register;
 use crate::value::Value as _;
 
@@ -180,12 +180,12 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         &mut self,
         me: W,
         last: u64,
-        change: impl FnOnce(&mut Content<W, T>, &mut Pen<'_, W>) -> R,
+        change: impl FnOnce(&mut Content<W, T>, &mut DotAllocator<'_, W>) -> R,
     ) -> Option<(R, u64)> {
         let mut context = Context::new();
         context.insert_run(me, 1, last);
-        let mut pen = Pen::new(me, &mut context)?;
-        let result = change(&mut self.content, &mut pen);
+        let mut allocator = DotAllocator::new(me, &mut context)?;
+        let result = change(&mut self.content, &mut allocator);
         // A pure removal adds no dot to the content, but still counts as a write.
         let counter = context.last(&me).max(last + 1);
         self.content.tidy();
@@ -361,8 +361,8 @@ mod tests {
     /// Writes a value over all that `key` holds. Returns the key and the dots seen after that.
     fn set(key: &Key, seen: &Context<u64>, writer: u64, value: u64) -> (Key, Context<u64>) {
         let (mut key, mut seen, last) = (key.clone(), seen.clone(), seen.last(&writer));
-        let change = |content: &mut Content<u64, u64>, pen: &mut Pen<'_, u64>| {
-            content.register().set(pen, Stamp::from_u64(value), value);
+        let change = |content: &mut Content<u64, u64>, allocator: &mut DotAllocator<'_, u64>| {
+            content.register().set(allocator, Stamp::from_u64(value), value);
         };
         let (_, counter) = key.write(writer, last, change).unwrap();
         seen.insert_run(writer, last + 1, counter);
@@ -372,8 +372,8 @@ mod tests {
     #[test]
     fn what_the_content_shows_stays_known_when_all_members_have_seen_the_heads() {
         let mut key = Key::default();
-        let set = |content: &mut Content<u64, u64>, pen: &mut Pen<'_, u64>| {
-            content.register().set(pen, Stamp::from_u64(1), 1);
+        let set = |content: &mut Content<u64, u64>, allocator: &mut DotAllocator<'_, u64>| {
+            content.register().set(allocator, Stamp::from_u64(1), 1);
         };
         key.write(1, 0, set).unwrap();
         key.write(2, 0, set).unwrap();
@@ -418,7 +418,8 @@ mod tests {
         let add = |(key, seen): &(Key, Context<u64>), writer, element| {
             let mut key = key.clone();
             let mut seen = seen.clone();
-            let (_, counter) = key.write(writer, 0, |content, pen| content.set().add(pen, element)).unwrap();
+            let (_, counter) =
+                key.write(writer, 0, |content, allocator| content.set().add(allocator, element)).unwrap();
             _ = seen.insert(&Dot::new(writer, counter));
             (key, seen)
         };
@@ -526,7 +527,9 @@ mod tests {
     fn of_a_write_that_came_after_its_successor_nothing_is_known_that_lives_on() {
         let add = |key: &Key, writer: u64, last: u64, element: u64| {
             let mut key = key.clone();
-            let change = |content: &mut Content<u64, u64>, pen: &mut Pen<'_, u64>| content.set().add(pen, element);
+            let change = |content: &mut Content<u64, u64>, allocator: &mut DotAllocator<'_, u64>| {
+                content.set().add(allocator, element);
+            };
             key.write(writer, last, change).unwrap();
             key
         };
@@ -549,7 +552,9 @@ mod tests {
     fn of_equal_heads_what_one_knows_to_be_gone_is_gone() {
         let add = |key: &Key, writer: u64, element: u64| {
             let mut key = key.clone();
-            let change = |content: &mut Content<u64, u64>, pen: &mut Pen<'_, u64>| content.set().add(pen, element);
+            let change = |content: &mut Content<u64, u64>, allocator: &mut DotAllocator<'_, u64>| {
+                content.set().add(allocator, element);
+            };
             key.write(writer, 0, change).unwrap();
             key
         };

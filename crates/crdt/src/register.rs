@@ -3,7 +3,7 @@
 use crate::clock::Stamp;
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::context::Context;
-use crate::dot::{Dot, Pen, Writer};
+use crate::dot::{Dot, DotAllocator, Writer};
 use crate::store::Dots;
 use crate::value::{Value, kept_in};
 
@@ -19,8 +19,8 @@ pub struct Register<W: Writer, T> {
 
 impl<W: Writer, T: Clone> Register<W, T> {
     /// Replaces all values seen here.
-    pub fn set(&mut self, pen: &mut Pen<'_, W>, stamp: Stamp, value: T) {
-        self.set_at(&pen.dot(), stamp, value);
+    pub fn set(&mut self, allocator: &mut DotAllocator<'_, W>, stamp: Stamp, value: T) {
+        self.set_at(&allocator.dot(), stamp, value);
     }
 
     /// Like `set`, for a write that already has a dot.
@@ -30,9 +30,9 @@ impl<W: Writer, T: Clone> Register<W, T> {
 
     /// Rewrites all values under new dots, keeping their stamps.
     #[doc(hidden)]
-    pub fn renew(&mut self, pen: &mut Pen<'_, W>) {
+    pub fn renew(&mut self, allocator: &mut DotAllocator<'_, W>) {
         for (_, written) in core::mem::take(&mut self.written).iter() {
-            self.written.insert(&pen.dot(), || written.clone());
+            self.written.insert(&allocator.dot(), || written.clone());
         }
     }
 
@@ -66,7 +66,7 @@ impl<W: Writer, T: Clone> Default for Register<W, T> {
 impl<W: Writer, T: Clone + Codec + core::fmt::Debug + PartialEq> Value<W> for Register<W, T> {
     kept_in!(written);
 
-    fn reset(&mut self, _: &mut Pen<'_, W>) {
+    fn reset(&mut self, _: &mut DotAllocator<'_, W>) {
         self.written.clear();
     }
 }

@@ -6,7 +6,7 @@ use gossip_collections::BTreeMap;
 
 use crate::codec::{Codec, DecodeError, Reader, read_map};
 use crate::context::Context;
-use crate::dot::{Pen, Writer};
+use crate::dot::{DotAllocator, Writer};
 use crate::store::Dots;
 use crate::value::{Value, kept_in};
 
@@ -15,8 +15,8 @@ use crate::value::{Value, kept_in};
 struct Elements<W: Writer, T, M>(BTreeMap<T, Dots<W, M>>);
 
 impl<W: Writer, T: Clone + Ord, M: Clone> Elements<W, T, M> {
-    fn replace(&mut self, pen: &mut Pen<'_, W>, element: T, mark: M) {
-        self.0.entry(element).or_default().replace(&pen.dot(), mark);
+    fn replace(&mut self, allocator: &mut DotAllocator<'_, W>, element: T, mark: M) {
+        self.0.entry(element).or_default().replace(&allocator.dot(), mark);
     }
 
     fn join(&mut self, seen: &Context<W>, other: &Self, theirs: &Context<W>) {
@@ -79,8 +79,8 @@ pub struct AddWinsSet<W: Writer, T: Ord> {
 
 impl<W: Writer, T: Clone + Ord> AddWinsSet<W, T> {
     /// Adds an element.
-    pub fn add(&mut self, pen: &mut Pen<'_, W>, element: T) {
-        self.elements.replace(pen, element, ());
+    pub fn add(&mut self, allocator: &mut DotAllocator<'_, W>, element: T) {
+        self.elements.replace(allocator, element, ());
     }
 
     /// Removes an element, except for concurrent additions. Returns whether it was present.
@@ -108,7 +108,7 @@ impl<W: Writer, T: Ord> Default for AddWinsSet<W, T> {
 impl<W: Writer, T: Clone + Codec + Debug + Ord> Value<W> for AddWinsSet<W, T> {
     kept_in!(elements);
 
-    fn reset(&mut self, _: &mut Pen<'_, W>) {
+    fn reset(&mut self, _: &mut DotAllocator<'_, W>) {
         self.elements.0.clear();
     }
 }
@@ -123,14 +123,14 @@ pub struct RemoveWinsSet<W: Writer, T: Ord> {
 
 impl<W: Writer, T: Clone + Ord> RemoveWinsSet<W, T> {
     /// Adds an element. Concurrent removals win.
-    pub fn add(&mut self, pen: &mut Pen<'_, W>, element: T) {
-        self.elements.replace(pen, element, true);
+    pub fn add(&mut self, allocator: &mut DotAllocator<'_, W>, element: T) {
+        self.elements.replace(allocator, element, true);
     }
 
     /// Removes an element. Returns whether it was present.
-    pub fn remove(&mut self, pen: &mut Pen<'_, W>, element: T) -> bool {
+    pub fn remove(&mut self, allocator: &mut DotAllocator<'_, W>, element: T) -> bool {
         let was_there = self.contains(&element);
-        self.elements.replace(pen, element, false);
+        self.elements.replace(allocator, element, false);
         was_there
     }
 
@@ -158,7 +158,7 @@ impl<W: Writer, T: Ord> Default for RemoveWinsSet<W, T> {
 impl<W: Writer, T: Clone + Codec + Debug + Ord> Value<W> for RemoveWinsSet<W, T> {
     kept_in!(elements);
 
-    fn reset(&mut self, _: &mut Pen<'_, W>) {
+    fn reset(&mut self, _: &mut DotAllocator<'_, W>) {
         self.elements.0.clear();
     }
 }

@@ -4,7 +4,7 @@ use gossip_collections::BTreeMap;
 
 use crate::codec::{Codec, DecodeError, Reader, read_map, write_map};
 use crate::context::Context;
-use crate::dot::{Pen, Writer};
+use crate::dot::{DotAllocator, Writer};
 use crate::tally::Total;
 use crate::totals::Totals;
 use crate::value::{Value, kept_in};
@@ -48,21 +48,21 @@ pub struct Sketch<W: Writer> {
 
 impl<W: Writer> Sketch<W> {
     /// Records `number` as if it had occurred `times` times.
-    pub fn record(&mut self, pen: &mut Pen<'_, W>, number: u64, times: u64) {
+    pub fn record(&mut self, allocator: &mut DotAllocator<'_, W>, number: u64, times: u64) {
         if times == 0 {
             return;
         }
-        self.totals.change(pen, |bins, _| {
+        self.totals.change(allocator, |bins, _| {
             let count = bins.0.entry(bin(number)).or_default();
             *count = count.saturating_add(times);
         });
     }
 
     /// Replaces the numbers by those of another sketch. They count once, even if that sketch is joined later.
-    pub(crate) fn rewrite(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
-        self.totals.reset_beside(pen, &other.totals);
+    pub(crate) fn rewrite(&mut self, allocator: &mut DotAllocator<'_, W>, other: &Self) {
+        self.totals.reset_beside(allocator, &other.totals);
         for (bin, count) in other.bins() {
-            self.record(pen, middle(bin), u64::try_from(count).unwrap_or(u64::MAX));
+            self.record(allocator, middle(bin), u64::try_from(count).unwrap_or(u64::MAX));
         }
     }
 
@@ -106,8 +106,8 @@ impl<W: Writer> Value<W> for Sketch<W> {
     kept_in!(totals);
 
     /// Keeps a record of the removed totals.
-    fn reset(&mut self, pen: &mut Pen<'_, W>) {
-        self.totals.reset(pen);
+    fn reset(&mut self, allocator: &mut DotAllocator<'_, W>) {
+        self.totals.reset(allocator);
     }
 
     fn is_written(&self) -> bool {
@@ -175,8 +175,8 @@ mod tests {
     fn quantiles_of_two_writers_are_those_of_all_their_numbers() {
         let (mut context, mut sketch) = (Context::new(), Sketch::default());
         for number in 1..=1000_u64 {
-            let mut pen = Pen::new(number % 2, &mut context).expect("there are counters");
-            sketch.record(&mut pen, number, 1);
+            let mut allocator = DotAllocator::new(number % 2, &mut context).expect("there are counters");
+            sketch.record(&mut allocator, number, 1);
         }
         assert_eq!(sketch.count(), 1000);
         for (quantile, number) in [(0, 1), (500_000, 500), (990_000, 990), (1_000_000, 1000)] {

@@ -4,7 +4,7 @@ use core::fmt::Debug;
 
 use crate::codec::Codec;
 use crate::context::Context;
-use crate::dot::{Dot, Pen, Writer};
+use crate::dot::{Dot, DotAllocator, Writer};
 
 /// A replicated value: the state given by its live dots (a dot store; Almeida et al., "Delta State Replicated Data
 /// Types", 2018, section 7).
@@ -13,9 +13,9 @@ use crate::dot::{Dot, Pen, Writer};
 /// that the context contains and the value does not was overwritten or removed, and never comes back. This makes
 /// tombstones unnecessary.
 ///
-/// Size limits apply to the length of the encoding ([`Codec::size`]). Changes that add something take a [`Pen`], which
-/// gives each change its own dot and adds the dot to the context. Joins are commutative, associative and idempotent in
-/// any order of deltas, as long as no context contains a dot whose value was not joined.
+/// Size limits apply to the length of the encoding ([`Codec::size`]). Changes that add something take a
+/// [`DotAllocator`], which gives each change its own dot and adds the dot to the context. Joins are commutative,
+/// associative and idempotent in any order of deltas, as long as no context contains a dot whose value was not joined.
 pub trait Value<W: Writer>: Clone + Codec + Debug + Default + PartialEq {
     /// Merges the state of another replica. `seen` holds the dots seen here before, `theirs` the dots seen there. The
     /// caller joins the contexts after all values are joined.
@@ -31,7 +31,7 @@ pub trait Value<W: Writer>: Clone + Codec + Debug + Default + PartialEq {
 
     /// Removes everything seen here. Concurrent writes survive. Counters and sketches keep a record of the removed
     /// totals.
-    fn reset(&mut self, pen: &mut Pen<'_, W>);
+    fn reset(&mut self, allocator: &mut DotAllocator<'_, W>);
 
     /// Whether anything was written since the last reset seen here.
     fn is_written(&self) -> bool {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use gossip_crdt::{Change, Codec, Content, Context, Dot, Keyed, Pen, Stamp};
+use gossip_crdt::{Change, Codec, Content, Context, Dot, DotAllocator, Keyed, Stamp};
 use proptest::prelude::*;
 
 type Key = Keyed<u64, u64, u64>;
@@ -40,7 +40,7 @@ struct Replica {
 impl Replica {
     fn write(&mut self, writer: u64, what: u8, with: u64) -> Write {
         let (before, last) = (self.key.clone(), self.seen.last(&writer));
-        let change = |content: &mut Content<u64, u64>, pen: &mut Pen<'_, u64>| match what {
+        let change = |content: &mut Content<u64, u64>, pen: &mut DotAllocator<'_, u64>| match what {
             0 | 1 => content.set().add(pen, with),
             2 => _ = content.set().remove(&with),
             3 => content.counter().add(pen, with as i64),

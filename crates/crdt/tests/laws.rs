@@ -4,24 +4,24 @@
 #![cfg(feature = "values")]
 
 use gossip_crdt::{
-    AddWinsSet, Causal, Codec, Content, Context, Counter, DisableWinsFlag, Dot, EnableWinsFlag, Max, Min, OrMap, Pen,
-    Register, RemoveWinsSet, Sketch, Stamp, Value,
+    AddWinsSet, Causal, Codec, Content, Context, Counter, DisableWinsFlag, Dot, DotAllocator, EnableWinsFlag, Max, Min,
+    OrMap, Register, RemoveWinsSet, Sketch, Stamp, Value,
 };
 use proptest::prelude::*;
 
 /// A value whose writes a test chooses by two small numbers.
 trait Tried: Value<u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, what: u8, with: u64);
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, with: u64);
 }
 
 impl Tried for Register<u64, u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, _: u8, with: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, _: u8, with: u64) {
         self.set(pen, Stamp::from_u64(with % 3), with);
     }
 }
 
 impl Tried for Content<u64, u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, what: u8, with: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, with: u64) {
         match with % 5 {
             0 => self.register().change(pen, what, with / 5),
             1 => self.counter().change(pen, what, with / 5),
@@ -34,55 +34,55 @@ impl Tried for Content<u64, u64> {
 }
 
 impl Tried for Max<u64, u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, _: u8, with: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, _: u8, with: u64) {
         self.set(pen, with);
     }
 }
 
 impl Tried for Min<u64, u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, _: u8, with: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, _: u8, with: u64) {
         self.set(pen, with);
     }
 }
 
 impl Tried for Counter<u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, what: u8, with: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, with: u64) {
         self.add(pen, if what % 2 == 0 { with as i64 } else { -(with as i64) });
     }
 }
 
 impl Tried for Sketch<u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, _: u8, with: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, _: u8, with: u64) {
         self.record(pen, with * 100, 1);
     }
 }
 
 impl Tried for AddWinsSet<u64, u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, what: u8, with: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, with: u64) {
         if what % 2 == 0 { self.add(pen, with) } else { _ = self.remove(&with) }
     }
 }
 
 impl Tried for RemoveWinsSet<u64, u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, what: u8, with: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, with: u64) {
         if what % 2 == 0 { self.add(pen, with) } else { _ = self.remove(pen, with) }
     }
 }
 
 impl Tried for EnableWinsFlag<u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, what: u8, _: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, _: u64) {
         if what % 2 == 0 { self.enable(pen) } else { self.disable() }
     }
 }
 
 impl Tried for DisableWinsFlag<u64> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, what: u8, _: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, _: u64) {
         if what % 2 == 0 { self.enable() } else { self.disable(pen) }
     }
 }
 
 impl<V: Tried> Tried for OrMap<u64, u64, V> {
-    fn change(&mut self, pen: &mut Pen<'_, u64>, what: u8, with: u64) {
+    fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, with: u64) {
         match what % 4 {
             0 => _ = self.remove(pen, &(with % 3)),
             _ => self.update(pen, with % 3, |value, pen| value.change(pen, what / 4, with / 3)),

@@ -14,7 +14,9 @@ const ANN: Writer = 2;
 const BOB: Writer = 3;
 
 /// Two replicas with the same first write.
-fn two<V: Value<Writer>>(write: impl FnOnce(&mut V, &mut gossip_crdt::Pen<'_, Writer>)) -> [Causal<Writer, V>; 2] {
+fn two<V: Value<Writer>>(
+    write: impl FnOnce(&mut V, &mut gossip_crdt::DotAllocator<'_, Writer>),
+) -> [Causal<Writer, V>; 2] {
     let mut here = Causal::new();
     here.write(FIRST, write);
     [here.clone(), here]

@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use gossip_crdt::{Causal, Codec as _, Content, Pen, Retirement, Value as _};
+use gossip_crdt::{Causal, Codec as _, Content, DotAllocator, Retirement, Value as _};
 use proptest::prelude::*;
 
 #[derive(Clone, Copy, Debug)]
@@ -53,7 +53,7 @@ impl Replica {
 }
 
 /// Replica 1 writes as version 0.1.4 does, and the others as today's store does.
-fn pen_of<'a, 'b>(replica: usize, pen: &'a mut Pen<'b, u64>) -> &'a mut Pen<'b, u64> {
+fn pen_of<'a, 'b>(replica: usize, pen: &'a mut DotAllocator<'b, u64>) -> &'a mut DotAllocator<'b, u64> {
     if replica != 1 {
         pen.allow_forgetting();
     }

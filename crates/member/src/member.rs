@@ -20,7 +20,7 @@ use siphasher::sip::SipHasher24;
 #[cfg(feature = "tasks")]
 use crate::disk::TaskFiles;
 use crate::disk::{Disk, KeyFiles, Pieces, Stored};
-use crate::inbox::{Inbox, Letter};
+use crate::inbox::{Inbox, InboxMessage};
 use crate::output::Output;
 use crate::placement::Placement;
 use crate::profile::{Profile, ProfileError};
@@ -66,7 +66,7 @@ pub struct Settings<P> {
     pub contacts: Vec<String>,
     /// Enables the [`Inbox`], initialised with the messages of the last [`Output::WriteInbox`]. Without it, the driver
     /// receives direct messages on that port as events.
-    pub inbox: Option<Vec<Letter>>,
+    pub inbox: Option<Vec<InboxMessage>>,
     /// The limits of tasks.
     #[cfg(feature = "tasks")]
     pub tasks: TasksConfig,
@@ -420,7 +420,7 @@ fn load_reputation<P: Peer>(tasks: &mut Tasks, node: &Node<P>, now: Instant) -> 
 }
 
 /// Creates the inbox with its stored messages, and lets the node accept new direct messages for it.
-fn open_inbox<P: Peer>(node: &mut Node<P>, unread: Vec<Letter>, has_disk: bool) -> Inbox {
+fn open_inbox<P: Peer>(node: &mut Node<P>, unread: Vec<InboxMessage>, has_disk: bool) -> Inbox {
     if has_disk {
         node.defer_acknowledgements(port::MESSAGES);
     }

@@ -7,7 +7,7 @@ use gossip_core::Event;
 use gossip_tasks::{News, TaskId};
 
 use crate::disk::Write;
-use crate::inbox::Letter;
+use crate::inbox::InboxMessage;
 use crate::query;
 use crate::reach::Findings;
 
@@ -55,7 +55,7 @@ pub enum Output<P> {
     /// Replace the inbox on disk atomically, and then call
     /// [`Services::handle_inbox_written`](crate::Services::handle_inbox_written). Only emitted if
     /// [`Settings::inbox`](crate::Settings::inbox) is set.
-    WriteInbox(Vec<Letter>),
+    WriteInbox(Vec<InboxMessage>),
     /// New messages are in the [`Inbox`](crate::Inbox).
     Letters,
     /// The outcome of [`Services::cancel_task`](crate::Services::cancel_task).

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use gossip_core::reserved::port::MESSAGES;
-use gossip_member::{Kind, Letter, Member, Output, Stored};
+use gossip_member::{InboxMessage, Kind, Member, Output, Stored};
 
 use crate::support::{Alone, settings};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn with_inbox(unread: Vec<Letter>) -> Alone {
+fn with_inbox(unread: Vec<InboxMessage>) -> Alone {
     let mut settings = settings("a", 1, 1);
     settings.inbox = Some(unread);
     Alone::open(settings, Stored::default())
@@ -69,7 +69,7 @@ fn changes_during_a_write_and_its_pause_share_the_next_one() {
 
 #[test]
 fn stored_messages_count_against_the_capacity() {
-    let letter = Letter { from: gossip_core::NodeId::from_name("b"), data: [].into() };
+    let letter = InboxMessage { from: gossip_core::NodeId::from_name("b"), data: [].into() };
     let mut alone = with_inbox(vec![letter; 1023]);
     assert_eq!([send(&mut alone, "last"), send(&mut alone, "too many")], [true, false]);
     assert_eq!(remove(&mut alone, 1), 1);

@@ -3,7 +3,7 @@
 use gossip_api::current::{self as api, Entry, Sibling, Value, ValueType, millis};
 use gossip_core::Identity;
 use gossip_core::kv::crdt::{Sketch, Stamp, Value as _};
-use gossip_core::kv::{Blob, Content, Holding, Pen, Typed, Version};
+use gossip_core::kv::{Blob, Content, StoredKey, Typed, Version, VersionAllocator};
 use serde_json::Number;
 
 use crate::change::{Change, Edit, MAX_COUNT};
@@ -14,7 +14,7 @@ const QUANTILES: [(&str, u32); 5] =
     [("min", 0), ("p50", 500_000), ("p90", 900_000), ("p99", 990_000), ("max", 1_000_000)];
 
 /// Everything about a key: its content, its versions, its siblings, and the time until it expires.
-pub(super) fn entry(key: String, holding: Holding<'_>) -> Entry {
+pub(super) fn entry(key: String, holding: StoredKey<'_>) -> Entry {
     let version = last_version(holding).map(|version| version.to_string()).unwrap_or_default();
     let mut entry = Entry { key, content: content(holding), version, ..Entry::default() };
     if holding.entry().is_some() && holding.is_plain() {
@@ -36,12 +36,12 @@ pub(super) fn entry(key: String, holding: Holding<'_>) -> Entry {
 }
 
 /// The version of the write that the key shows.
-pub(super) fn last_version(holding: Holding<'_>) -> Option<Version> {
+pub(super) fn last_version(holding: StoredKey<'_>) -> Option<Version> {
     holding.entry().map(|entry| entry.version).or_else(|| holding.versions().last().copied())
 }
 
 /// The type and value of a key. If members wrote different types at the same time, `also` has the others.
-pub(super) fn content(holding: Holding<'_>) -> api::Typed {
+pub(super) fn content(holding: StoredKey<'_>) -> api::Typed {
     let Some(entry) = holding.entry() else { return holding.with_content(kinds) };
     let mut register = api::Typed::register(entry.value);
     if !holding.is_plain() {
@@ -63,7 +63,7 @@ pub(super) fn size(typed: &api::Typed) -> usize {
 }
 
 /// The values that were set at the same time, with their versions.
-pub(super) fn siblings(holding: Holding<'_>) -> Vec<(Version, Blob)> {
+pub(super) fn siblings(holding: StoredKey<'_>) -> Vec<(Version, Blob)> {
     holding.with_content(|content| {
         let values = content.siblings().into_iter().flat_map(|register| register.values());
         values.map(|(dot, _, value)| (Version::from(dot), value.clone())).collect()
@@ -162,7 +162,7 @@ pub(super) fn has_nothing_for(content: &Content, change: &Change) -> bool {
 }
 
 /// Applies a change to the content of a key.
-pub(super) fn apply(content: &mut Content, pen: &mut Pen<'_>, stamp: Stamp, change: &Change) {
+pub(super) fn apply(content: &mut Content, pen: &mut VersionAllocator<'_>, stamp: Stamp, change: &Change) {
     match change {
         Change::Register(bytes) => content.register().set(pen, stamp, blob(bytes)),
         Change::Counter(amount) => count(content, pen, *amount),
@@ -183,13 +183,13 @@ pub(super) fn apply(content: &mut Content, pen: &mut Pen<'_>, stamp: Stamp, chan
 }
 
 /// Replaces the content of a key by these values.
-pub(super) fn replace(content: &mut Content, pen: &mut Pen<'_>, stamp: Stamp, values: &[Change]) {
+pub(super) fn replace(content: &mut Content, pen: &mut VersionAllocator<'_>, stamp: Stamp, values: &[Change]) {
     content.reset(pen);
     values.iter().for_each(|value| apply(content, pen, stamp, value));
 }
 
 /// Adds to the counter in steps of 64 bits. There is at least one step, even for 0.
-fn count(content: &mut Content, pen: &mut Pen<'_>, amount: i128) {
+fn count(content: &mut Content, pen: &mut VersionAllocator<'_>, amount: i128) {
     let mut left = amount.clamp(-MAX_COUNT, MAX_COUNT);
     loop {
         let step = i64::try_from(left).unwrap_or(if left < 0 { i64::MIN } else { i64::MAX });
@@ -201,12 +201,12 @@ fn count(content: &mut Content, pen: &mut Pen<'_>, amount: i128) {
     }
 }
 
-fn edit_set(content: &mut Content, pen: &mut Pen<'_>, edit: &Edit) {
+fn edit_set(content: &mut Content, pen: &mut VersionAllocator<'_>, edit: &Edit) {
     edit.added().iter().for_each(|text| content.set().add(pen, blob(text)));
     edit.removed().iter().for_each(|text| _ = content.set().remove(&blob(text)));
 }
 
-fn edit_strict_set(content: &mut Content, pen: &mut Pen<'_>, edit: &Edit) {
+fn edit_strict_set(content: &mut Content, pen: &mut VersionAllocator<'_>, edit: &Edit) {
     edit.added().iter().for_each(|text| content.strict_set().add(pen, blob(text)));
     edit.removed().iter().for_each(|text| _ = content.strict_set().remove(pen, blob(text)));
 }
@@ -229,8 +229,9 @@ mod tests {
         let mut node = Node::new(me, 1, Config::local(), [1; 32], Instant::ZERO).unwrap();
         let mut kv = node.kv_mut(Instant::ZERO);
         let stamp = kv.stamp();
-        let change =
-            |content: &mut Content, pen: &mut Pen<'_>| changes.iter().for_each(|one| apply(content, pen, stamp, one));
+        let change = |content: &mut Content, pen: &mut VersionAllocator<'_>| {
+            changes.iter().for_each(|one| apply(content, pen, stamp, one))
+        };
         kv.update(Scope::Shared, b"k", change).unwrap();
         node
     }

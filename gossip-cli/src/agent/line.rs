@@ -2,7 +2,7 @@
 
 use gossip_api::current::{Event, EventKind, Json as _, KeyChange, Message};
 use gossip_core::broadcast::MessageId;
-use gossip_core::kv::{Holding, Version};
+use gossip_core::kv::{StoredKey, Version};
 use gossip_mesh::messages::StoredMessage;
 use serde_json::Value;
 
@@ -23,7 +23,7 @@ impl From<Event> for Line {
 }
 
 /// The change of a key. Without `held` the key was deleted.
-pub(super) fn key_change(key: String, version: Version, held: Option<Holding<'_>>) -> KeyChange {
+pub(super) fn key_change(key: String, version: Version, held: Option<StoredKey<'_>>) -> KeyChange {
     KeyChange { key, version: version.to_string(), deleted: held.is_none(), content: held.map(content), revision: None }
 }
 

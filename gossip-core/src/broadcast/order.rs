@@ -11,7 +11,7 @@ use super::{Broadcast, Message, MessageId};
 use crate::event::Event;
 use crate::peer::Peer;
 use crate::protocol::Cx;
-use crate::stats::Fill;
+use crate::stats::QueueUsage;
 use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 
@@ -47,8 +47,8 @@ impl ReorderBuffer {
         self.due.first().map(|(due, _)| *due)
     }
 
-    pub(crate) fn fill(&self, limit: usize) -> Fill {
-        Fill { peak: self.peak, limit }
+    pub(crate) fn fill(&self, limit: usize) -> QueueUsage {
+        QueueUsage { peak: self.peak, limit }
     }
 
     fn hold(&mut self, waiting: Buffered) {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use siphasher::sip::SipHasher13;
 
 use crate::event::Event;
-use crate::kv::{Content, Holding, Kv, Scope};
+use crate::kv::{Content, Kv, Scope, StoredKey};
 use crate::reserved;
 
 /// A key with its value.
@@ -35,7 +35,7 @@ impl KeyEntry {
         filter.select(kv).map(|held| Self::of(&held)).collect()
     }
 
-    fn of(held: &Holding<'_>) -> Self {
+    fn of(held: &StoredKey<'_>) -> Self {
         let value = held.value_bytes();
         let typed = value.is_none().then(|| Box::new(held.content()));
         Self { scope: held.scope(), key: held.key().to_vec(), value: value.unwrap_or_default(), typed }
@@ -70,7 +70,7 @@ impl Filter {
             && !reserved::key::is_internal(scope == Scope::Shared, key)
     }
 
-    fn select<'a>(&self, kv: &Kv<'a>) -> impl Iterator<Item = Holding<'a>> {
+    fn select<'a>(&self, kv: &Kv<'a>) -> impl Iterator<Item = StoredKey<'a>> {
         kv.keys(self.scope, &self.prefix).filter(|held| self.accepts(held.scope(), held.key()))
     }
 }
@@ -144,7 +144,7 @@ impl KeyView {
     }
 }
 
-fn hash_of_writes(held: &Holding<'_>) -> u64 {
+fn hash_of_writes(held: &StoredKey<'_>) -> u64 {
     let mut hasher = SipHasher13::new();
     held.versions().hash(&mut hasher);
     hasher.finish()

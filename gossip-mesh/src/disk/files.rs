@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use gossip_core::broadcast::MessageId;
 use gossip_core::{Peer, SnapshotPieces, SnapshotSum};
 use gossip_handle::Handle;
-use gossip_member::{Batch, Letter, OpenError, Pieces, Stored, Write};
+use gossip_member::{Batch, InboxMessage, OpenError, Pieces, Stored, Write};
 use gossip_store::{DataDir, Journal, Log, Part, Seen};
 
 use super::Opened;
@@ -86,13 +86,13 @@ impl Files {
     }
 
     /// Reads the unread messages of a data directory that is open.
-    pub(crate) fn read_inbox(folder: &Path) -> Result<Vec<Letter>> {
+    pub(crate) fn read_inbox(folder: &Path) -> Result<Vec<InboxMessage>> {
         let unread = gossip_store::inbox::read(folder).map_err(failure)?;
-        Ok(unread.into_iter().map(|(from, data)| Letter { from, data: data.into() }).collect())
+        Ok(unread.into_iter().map(|(from, data)| InboxMessage { from, data: data.into() }).collect())
     }
 
     /// Replaces the unread messages. They are on disk when this returns.
-    pub(crate) fn write_inbox(&self, unread: &[Letter]) -> Result<(), String> {
+    pub(crate) fn write_inbox(&self, unread: &[InboxMessage]) -> Result<(), String> {
         self.check_present()?;
         let unread = unread.iter().map(|letter| (letter.from, &*letter.data));
         gossip_store::inbox::write(&self.folder, unread).map_err(|error| error.message)

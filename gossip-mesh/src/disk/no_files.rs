@@ -5,7 +5,7 @@ use std::path::Path;
 use gossip_core::Peer;
 use gossip_core::broadcast::MessageId;
 use gossip_handle::Handle;
-use gossip_member::{Letter, OpenError, Pieces, Write};
+use gossip_member::{InboxMessage, OpenError, Pieces, Write};
 
 use super::Opened;
 use crate::error::{Error, Result};
@@ -28,11 +28,11 @@ impl Files {
         match *self {}
     }
 
-    pub(crate) fn read_inbox(_: &Path) -> Result<Vec<Letter>> {
+    pub(crate) fn read_inbox(_: &Path) -> Result<Vec<InboxMessage>> {
         Ok(Vec::new())
     }
 
-    pub(crate) fn write_inbox(&self, _: &[Letter]) -> Result<(), String> {
+    pub(crate) fn write_inbox(&self, _: &[InboxMessage]) -> Result<(), String> {
         match *self {}
     }
 

@@ -9,7 +9,7 @@ use gossip_core::Instant;
 
 use super::WriteFailure;
 use super::journal::{WRITE_RETRY_DELAY, WRITE_TIMEOUT};
-use crate::inbox::{Inbox, Letter};
+use crate::inbox::{Inbox, InboxMessage};
 
 /// Minimum pause between two writes of the inbox.
 const MIN_WRITE_INTERVAL: Duration = Duration::from_millis(20);
@@ -57,7 +57,7 @@ impl InboxFile {
     }
 
     /// Starts a write if one is due, and returns the messages to store.
-    pub(crate) fn poll_write(&mut self, now: Instant, inbox: &Inbox) -> Option<Vec<Letter>> {
+    pub(crate) fn poll_write(&mut self, now: Instant, inbox: &Inbox) -> Option<Vec<InboxMessage>> {
         if !self.is_due(inbox) {
             return None;
         }

@@ -5,7 +5,7 @@
 use gossip_core::lifecycle::{ContactFault, Contacts, Readiness};
 use gossip_core::{Instant, Node, Peer};
 
-use super::{Awaited, Component, Owed, UnsavedWrites};
+use super::{Awaited, Component, UnfinishedWork, UnsavedWrites};
 use crate::disk::Disk;
 use crate::health::{self, EventProblems, Problem};
 use crate::inbox::Inbox;
@@ -30,15 +30,15 @@ impl<P: Peer> Component<P> for NodeComponent<'_, P> {
         node.is_handing_over()
     }
 
-    fn owed(&self, node: &Node<P>) -> Vec<Owed> {
+    fn owed(&self, node: &Node<P>) -> Vec<UnfinishedWork> {
         // A single-member cluster is not expected to hand anything off.
         if node.members().since_start().len() == 1 && !self.contacts.has_missing() {
             return Vec::new();
         }
         let unconfirmed = node.unconfirmed();
         let unsaved = if self.disk.is_none() { self.unsaved.owed(node) } else { 0 };
-        let writes = Some(unconfirmed.writes.max(unsaved)).filter(|count| *count > 0).map(Owed::Writes);
-        let messages = (unconfirmed.messages > 0).then_some(Owed::Messages(unconfirmed.messages));
+        let writes = Some(unconfirmed.writes.max(unsaved)).filter(|count| *count > 0).map(UnfinishedWork::Writes);
+        let messages = (unconfirmed.messages > 0).then_some(UnfinishedWork::Messages(unconfirmed.messages));
         writes.into_iter().chain(messages).collect()
     }
 
@@ -81,9 +81,9 @@ impl<P: Peer> Component<P> for InboxComponent<'_> {
         false
     }
 
-    fn owed(&self, _: &Node<P>) -> Vec<Owed> {
+    fn owed(&self, _: &Node<P>) -> Vec<UnfinishedWork> {
         let unread = self.inbox.map_or(0, Inbox::waiting);
-        if unread == 0 || self.has_disk { Vec::new() } else { vec![Owed::Letters(unread)] }
+        if unread == 0 || self.has_disk { Vec::new() } else { vec![UnfinishedWork::Letters(unread)] }
     }
 
     fn problems(&self, _: &Node<P>, _: Instant) -> Vec<Problem> {
@@ -100,10 +100,10 @@ impl<P: Peer> Component<P> for Queries {
         self.unanswered() > 0
     }
 
-    fn owed(&self, _: &Node<P>) -> Vec<Owed> {
+    fn owed(&self, _: &Node<P>) -> Vec<UnfinishedWork> {
         match self.unanswered() {
             0 => Vec::new(),
-            unanswered => vec![Owed::Answers(unanswered)],
+            unanswered => vec![UnfinishedWork::Answers(unanswered)],
         }
     }
 

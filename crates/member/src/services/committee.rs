@@ -9,7 +9,7 @@ use gossip_core::{Instant, Node, Peer};
 
 use super::Services;
 use crate::health::{self, Problem};
-use crate::lifecycle::{Awaited, Component, Owed, Phase};
+use crate::lifecycle::{Awaited, Component, Phase, UnfinishedWork};
 use crate::output::Output;
 use crate::seats::{Cx, Growth, Seats, find_waiting, is_valid_size};
 
@@ -156,8 +156,8 @@ impl<P: Peer> Component<P> for CommitteeComponent<'_, P> {
         self.0.seats.is_handing_over()
     }
 
-    fn owed(&self, _: &Node<P>) -> Vec<Owed> {
-        self.0.seats.owes_seat().then_some(Owed::Seat).into_iter().collect()
+    fn owed(&self, _: &Node<P>) -> Vec<UnfinishedWork> {
+        self.0.seats.owes_seat().then_some(UnfinishedWork::Seat).into_iter().collect()
     }
 
     fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use gossip_committee::Faults;
 use gossip_committee::registry::Agreed;
-use gossip_core::kv::{Content, Holding, Scope};
+use gossip_core::kv::{Content, Scope, StoredKey};
 use gossip_core::reserved::agreed::GROWTH;
 use gossip_core::{Instant, Node, Peer};
 
@@ -125,7 +125,7 @@ impl Snapshot {
     /// Adds the next page of shared keys, and returns whether there may be more. The member can keep running between
     /// calls.
     pub fn add_shared<P: Peer>(&mut self, node: &Node<P>, now: Instant) -> bool {
-        let is_saved = |holding: &Holding<'_>| !is_internal_key(Scope::Shared, holding.key());
+        let is_saved = |holding: &StoredKey<'_>| !is_internal_key(Scope::Shared, holding.key());
         let read = |holding| SharedKey::read(holding, node.wall_clock(now));
         let page: Vec<SharedKey> = match self.shared.last() {
             Some(last) => {
@@ -142,7 +142,7 @@ impl Snapshot {
 }
 
 impl SharedKey {
-    fn read(holding: Holding<'_>, unix_ms: u64) -> Self {
+    fn read(holding: StoredKey<'_>, unix_ms: u64) -> Self {
         let entry = holding.entry().filter(|_| holding.is_plain() || holding.content().as_register().is_some());
         let typed = || SharedValue::Typed(Box::new(holding.content()));
         let millis = |left: Duration| u64::try_from(left.as_millis()).unwrap_or(u64::MAX);

@@ -259,7 +259,7 @@ mod tests {
         }
     }
 
-    fn changed(change: impl FnOnce(&mut Content, &mut gossip_core::kv::Pen<'_>)) -> Content {
+    fn changed(change: impl FnOnce(&mut Content, &mut gossip_core::kv::VersionAllocator<'_>)) -> Content {
         let id = Identity::new(NodeId::from_name("n0"), 1);
         let mut node = gossip_core::Node::new(id, 0_u64, gossip_core::Config::lan(), [1; 32], Instant::ZERO).unwrap();
         let mut kv = node.kv_mut(Instant::ZERO);

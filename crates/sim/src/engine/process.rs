@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use gossip_core::kv::{Entry, Holding, Kv};
+use gossip_core::kv::{Entry, Kv, StoredKey};
 use gossip_core::{Event, Instant, Layer, MemberChange, MemberEvent, Node, Status};
 
 use super::stage::{Stage, Trace};
@@ -207,6 +207,6 @@ pub(super) fn last_changes(kv: Kv<'_>, stage: &Stage) -> Result<Vec<usize>, Stri
 }
 
 /// The keys that hold a counter or a set.
-fn changed(kv: Kv<'_>) -> impl Iterator<Item = Holding<'_>> {
+fn changed(kv: Kv<'_>) -> impl Iterator<Item = StoredKey<'_>> {
     kv.keys(None, b"").filter(|held| held.entry().is_none())
 }

@@ -5,7 +5,7 @@
 
 use gossip_core::Identity;
 use gossip_core::kv::crdt::{Stamp, Value as _};
-use gossip_core::kv::{Blob, Content, Pen, Typed};
+use gossip_core::kv::{Blob, Content, Typed, VersionAllocator};
 
 /// A set of writes of one key. Bit `n` stands for write number `n`.
 pub(super) type Bits = u64;
@@ -67,7 +67,13 @@ impl Kind {
     }
 
     /// Adds write `number` to the content. Returns its dot, if it replaces the earlier writes.
-    pub(super) fn add(self, content: &mut Content, pen: &mut Pen<'_>, stamp: Stamp, number: usize) -> Option<Dot> {
+    pub(super) fn add(
+        self,
+        content: &mut Content,
+        pen: &mut VersionAllocator<'_>,
+        stamp: Stamp,
+        number: usize,
+    ) -> Option<Dot> {
         match self {
             Self::Register => content.register().set(pen, stamp, blob(number)),
             Self::Counter => content.counter().add(pen, 1 << number),
@@ -83,7 +89,7 @@ impl Kind {
     }
 
     /// Removes the element of write `number` from a set.
-    pub(super) fn remove(self, content: &mut Content, pen: &mut Pen<'_>, number: usize) {
+    pub(super) fn remove(self, content: &mut Content, pen: &mut VersionAllocator<'_>, number: usize) {
         if self == Self::StrictSet {
             content.strict_set().remove(pen, blob(number));
         } else {

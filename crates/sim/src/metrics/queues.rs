@@ -1,6 +1,6 @@
 //! `queues.*`: peak fill levels of the member table and of all queues over all nodes, and their limits.
 
-use gossip_core::{Fill, Queues as Seen};
+use gossip_core::{QueueUsage, Queues as Seen};
 
 use super::Results;
 use crate::trace::{Observation, Uplinks};
@@ -36,7 +36,7 @@ impl Queues {
     }
 
     pub(super) fn finish(self, results: &mut Results) {
-        let of = |part: fn(Seen) -> Fill| self.fullest.map(part);
+        let of = |part: fn(Seen) -> QueueUsage| self.fullest.map(part);
         for (max, limit, fill) in [
             ("queues.members_max", "queues.members_limit", of(|queues| queues.members)),
             ("queues.updates_max", "queues.updates_limit", of(|queues| queues.updates)),

@@ -6,7 +6,9 @@ use std::num::NonZeroU32;
 use gossip_committee::Answer;
 use gossip_committee::registry::{ClientNews, Reply};
 use gossip_core::{Instant, Node, NodeId};
-use gossip_member::{Declared, Growth, Letter, Member, OpenError, Output, Profile, Settings, Stored, Write, query};
+use gossip_member::{
+    Declared, Growth, InboxMessage, Member, OpenError, Output, Profile, Settings, Stored, Write, query,
+};
 use gossip_tasks::{News, TaskId};
 
 use crate::network::{self, Host, Network, START};
@@ -32,7 +34,7 @@ pub(crate) struct Machine {
     pub(crate) seen: Seen,
     /// The committee that it founds with the others, unless there is one.
     declared: Option<Declared>,
-    letters: Vec<Letter>,
+    letters: Vec<InboxMessage>,
     /// Numbers of the last batches of keys and of tasks.
     last_keys: u64,
     last_tasks: u64,
@@ -171,7 +173,7 @@ fn open(
     at: usize,
     declared: Option<Declared>,
     stored: &Stored,
-    letters: Vec<Letter>,
+    letters: Vec<InboxMessage>,
     now: Instant,
 ) -> Result<Member<u64>, OpenError> {
     let tags = BTreeMap::from([("zone".to_owned(), NAMES[at].to_owned())]);

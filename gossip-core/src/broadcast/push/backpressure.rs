@@ -8,7 +8,7 @@ use crate::broadcast::{Broadcast, MAX_INTENTS};
 use crate::config::Config;
 use crate::peer::Peer;
 use crate::protocol::Cx;
-use crate::stats::{BroadcastQueues, Fill};
+use crate::stats::{BroadcastQueues, QueueUsage};
 use crate::wire::broadcast::Class;
 
 /// Minimum retry delay that is suggested to the application.
@@ -45,13 +45,13 @@ impl<P: Peer> Broadcast<P> {
 
     pub(crate) fn queues(&self, config: &Config) -> BroadcastQueues {
         BroadcastQueues {
-            outbox: Fill { peak: self.outbox_peak, limit: MAX_WAITING },
+            outbox: QueueUsage { peak: self.outbox_peak, limit: MAX_WAITING },
             intents: self.intents.fill(),
             flights: self.flights.fill(),
             announced: self.lazy.fill(),
             fetched: self.fetches.fill(),
             ordered_bytes: self.order.fill(config.broadcast.ordered_bytes),
-            history_bytes: Fill { peak: self.log.history.peak(), limit: config.broadcast.history_bytes },
+            history_bytes: QueueUsage { peak: self.log.history.peak(), limit: config.broadcast.history_bytes },
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::broadcast::overlay::slots::LinkSlot;
 use crate::broadcast::{Broadcast, Intent, MessageId};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
-use crate::stats::Fill;
+use crate::stats::QueueUsage;
 use crate::time::Instant;
 use crate::wire::broadcast::{Body, Message as WireMessage, TopicHash, Wanted};
 use crate::wire::tag;
@@ -45,8 +45,8 @@ impl Fetches {
         self.next
     }
 
-    pub(crate) fn fill(&self) -> Fill {
-        Fill { peak: self.peak, limit: MAX_FETCHES }
+    pub(crate) fn fill(&self) -> QueueUsage {
+        QueueUsage { peak: self.peak, limit: MAX_FETCHES }
     }
 
     pub(crate) fn forget_link(&mut self, slot: LinkSlot) {

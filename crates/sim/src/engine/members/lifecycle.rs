@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_member::{Owed, Services};
+use gossip_member::{Services, UnfinishedWork};
 
 use super::{Harm, Reached, next_output};
 use crate::engine::World;
@@ -139,10 +139,10 @@ impl World<'_> {
         let mut reported = Reported::default();
         for owed in self.cx().with(node, |services, core, _| services.owed(core)).unwrap_or_default() {
             match owed {
-                Owed::Writes(_) => reported.keys = true,
-                Owed::Messages(_) => reported.messages = true,
-                Owed::Tasks(_) => reported.tasks = true,
-                Owed::Seat => reported.seat = true,
+                UnfinishedWork::Writes(_) => reported.keys = true,
+                UnfinishedWork::Messages(_) => reported.messages = true,
+                UnfinishedWork::Tasks(_) => reported.tasks = true,
+                UnfinishedWork::Seat => reported.seat = true,
                 _ => {}
             }
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_api::current::{self as api, DiffMethod, Difference};
-use gossip_core::kv::{Cost, Diff, End, KvError, Version, Way};
+use gossip_core::kv::{Cost, Diff, DiffOutcome, DiffStrategy, KvError, Version};
 use hyper::StatusCode;
 
 use crate::agent::api::error::ApiError;
@@ -39,7 +39,7 @@ pub(crate) async fn compare(
     }
     let compared = state.handle.diff(id, Duration::from_millis(timeout)).await;
     let diff = compared.map_err(|error| refused(&name, error))?;
-    if diff.end == End::NoAnswer {
+    if diff.end == DiffOutcome::NoAnswer {
         return Err(ApiError::failed(format!("{name:?} did not answer within {timeout} ms"))
             .with_status(StatusCode::GATEWAY_TIMEOUT)
             .hint(
@@ -80,11 +80,11 @@ fn shown(state: &State, member: String, diff: &Diff, limit: usize) -> api::Diff 
     });
     api::Diff {
         member,
-        equal: diff.end == End::Complete && diff.differences.is_empty(),
-        complete: diff.end == End::Complete,
+        equal: diff.end == DiffOutcome::Complete && diff.differences.is_empty(),
+        complete: diff.end == DiffOutcome::Complete,
         way: match diff.way {
-            Some(Way::Equal) => DiffMethod::Fingerprint,
-            Some(Way::Cells) => DiffMethod::Cells,
+            Some(DiffStrategy::Equal) => DiffMethod::Fingerprint,
+            Some(DiffStrategy::Cells) => DiffMethod::Cells,
             _ => DiffMethod::Ranges,
         },
         only_here: count(|_, there| !there),

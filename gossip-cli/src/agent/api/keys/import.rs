@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use gossip_api::current::{ImportKeysWith, ImportOutcome, Imported, THIS_RUN_MS};
-use gossip_core::kv::{Holding, KvError, KvMut, Scope, Version, WriteOptions};
+use gossip_core::kv::{KvError, KvMut, Scope, StoredKey, Version, WriteOptions};
 use gossip_core::{Instant, Node};
 use gossip_mesh::keys::{Written, is_hidden};
 
@@ -119,7 +119,7 @@ fn check(state: &State, entries: &[Entry], mut new: usize) -> Result<usize, ApiE
     let mut ahead = new as u64;
     for entries in entries.chunks(CHECKED_AT_ONCE) {
         let is_plain = |node: &Node<SocketAddr>, entry: &Entry| {
-            node.kv().key(entry.scope, entry.key.as_bytes()).as_ref().map(Holding::is_plain)
+            node.kv().key(entry.scope, entry.key.as_bytes()).as_ref().map(StoredKey::is_plain)
         };
         let present: Vec<_> = state.handle.inspect(|node, _| entries.iter().map(|it| is_plain(node, it)).collect());
         new += present.iter().filter(|is_plain| is_plain.is_none()).count();

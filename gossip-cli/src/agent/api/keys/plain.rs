@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use gossip_api::current::{DeleteKey, Entry, GetKey, SetKey, Written};
 use gossip_core::Node;
 use gossip_core::kv::crdt::Value as _;
-use gossip_core::kv::{Holding, KvError, KvMut, Scope, Version, WriteOptions};
+use gossip_core::kv::{KvError, KvMut, Scope, StoredKey, Version, WriteOptions};
 use hyper::StatusCode;
 
 use super::selection::check_owner;
@@ -77,7 +77,7 @@ fn set_yielding(
     Ok(version)
 }
 
-fn picked(found: Holding<'_>, version: &str) -> Option<gossip_core::kv::Blob> {
+fn picked(found: StoredKey<'_>, version: &str) -> Option<gossip_core::kv::Blob> {
     siblings(found).into_iter().find(|(of, _)| of.to_string() == version).map(|(_, value)| value)
 }
 

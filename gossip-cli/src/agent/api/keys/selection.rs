@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use gossip_core::Node;
-use gossip_core::kv::{Holding, Kv, Scope};
+use gossip_core::kv::{Kv, Scope, StoredKey};
 use gossip_core::{Members, NodeId};
 
 use crate::agent::api::error::ApiError;
@@ -36,7 +36,7 @@ impl Selection {
     }
 
     /// The keys after `last` that may be selected, in the order of the store. [`Self::holds`] has to check each.
-    fn keys<'a>(&self, kv: Kv<'a>, last: Option<&(Scope, Vec<u8>)>) -> impl Iterator<Item = Holding<'a>> + use<'a> {
+    fn keys<'a>(&self, kv: Kv<'a>, last: Option<&(Scope, Vec<u8>)>) -> impl Iterator<Item = StoredKey<'a>> + use<'a> {
         let (scope, prefix) = self.in_store();
         let last = last.map(|(of, key)| (*of, key.as_slice()));
         // A prefix such as `@` or `@web` selects own keys of several members. These sort after all shared keys.
@@ -115,7 +115,11 @@ impl Pages {
     }
 
     /// Passes the keys of the next page to `take` until it returns `false`. Returns whether there was such a page.
-    pub(crate) fn next(&mut self, node: &Node<SocketAddr>, mut take: impl FnMut(String, Holding<'_>) -> bool) -> bool {
+    pub(crate) fn next(
+        &mut self,
+        node: &Node<SocketAddr>,
+        mut take: impl FnMut(String, StoredKey<'_>) -> bool,
+    ) -> bool {
         let members = node.members();
         let mut last = None;
         for entry in self.selection.keys(node.kv(), self.last.as_ref()).take(PAGE) {
