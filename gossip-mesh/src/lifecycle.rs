@@ -95,6 +95,8 @@ impl<P: Address> Mesh<P> {
     }
 
     /// Returns what this member is still waiting for before it becomes ready. The list is empty in all later phases.
+    ///
+    /// This is unrelated to [`Handle::awaited`](crate::Handle::awaited), which waits for acknowledgements of a write.
     pub fn awaited(&self) -> Vec<Awaited> {
         self.with(|services, node, _| services.awaited(node))
     }

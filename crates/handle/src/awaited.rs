@@ -7,6 +7,8 @@ use crate::events::Events;
 use crate::handle::Handle;
 
 /// A write that is waiting for acknowledgements, returned by [`Handle::awaited`]. Dropping it cancels the wait.
+///
+/// It is unrelated to `gossip_mesh::Awaited`, which is a condition for readiness.
 #[derive(Debug)]
 pub struct Awaited<P: Peer> {
     handle: Handle<P>,

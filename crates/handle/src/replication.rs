@@ -14,6 +14,22 @@ use crate::handle::{Handle, OUTCOMES};
 impl<P: Peer> Handle<P> {
     /// Waits for the acknowledgements of a write. Call [`KvMut::await_acks`](gossip_core::kv::KvMut::await_acks) first
     /// within [`Handle::with`], ideally in the same closure as the write.
+    ///
+    /// ```
+    /// use gossip_core::kv::{KvError, Quorum, Scope};
+    /// # async fn example(cluster: gossip_handle::Handle<u64>) -> Result<(), KvError> {
+    ///
+    /// let version = cluster.with(|node, now| {
+    ///     let mut kv = node.kv_mut(now);
+    ///     let version = kv.set(Scope::Shared, b"color", b"blue")?;
+    ///     kv.await_acks(version, Quorum::Majority)?;
+    ///     Ok::<_, KvError>(version)
+    /// })?;
+    /// let is_replicated = cluster.awaited(version).enough().await;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// This is unrelated to `Mesh::awaited` in `gossip-mesh`, which lists conditions for readiness.
     pub fn awaited(&self, version: Version) -> Awaited<P> {
         let events = self.run(|state, _| {
             let wants = |event: &Event<P>| matches!(event, Event::Acknowledged(_) | Event::Left);
