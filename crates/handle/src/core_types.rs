@@ -1,0 +1,16 @@
+//! The types of `gossip-core` that the methods of [`Handle`](crate::Handle) take and return, such as their errors.
+//!
+//! Every adapter re-exports this module, so a program can name these types without depending on the core.
+
+#[doc(no_inline)]
+pub use gossip_core::broadcast::{BroadcastError, Class, Coverage, Delivery, MessageId, SendOptions};
+#[doc(no_inline)]
+pub use gossip_core::kv::{Content, Diff, KvError, Quorum, Scope, Version, VersionAllocator, WriteOptions};
+#[doc(no_inline)]
+pub use gossip_core::lifecycle::ContactTrouble;
+#[doc(no_inline)]
+pub use gossip_core::watch::{KeyEntry, LiveMember};
+#[doc(no_inline)]
+pub use gossip_core::{
+    Bytes, CommandError, Event, Instant, Layer, Node, NodeId, Peer, SnapshotError, Stats, Unconfirmed,
+};
