@@ -119,8 +119,7 @@ fn the_commands_of_the_guides_work() {
 #[test]
 fn each_guarantee_names_tests_that_exist() {
     let page = fs::read_to_string(root().join("docs/guarantees.md")).unwrap();
-    let (guarantees, _counts) = page.split_once("\n## Measured trade-offs").unwrap();
-    let rows = guarantees.lines().filter(|line| line.starts_with("| ") && !line.to_lowercase().ends_with("| test |"));
+    let rows = page.lines().filter(|line| line.starts_with("| ") && !line.to_lowercase().ends_with("| test |"));
 
     let mut tests_named = 0;
     for row in rows {
@@ -158,6 +157,7 @@ fn each_link_leads_to_a_file_and_a_heading() {
         "CHANGELOG.md",
         "CONTRIBUTING.md",
         "benches/README.md",
+        "crates/sim/tests/counts.md",
         "gossip-cli/tests/mixed_versions/differential/README.md",
     ];
 

@@ -1,4 +1,4 @@
-//! Compares the anomalies counted in random histories with the table "Measured trade-offs" in `docs/guarantees.md`.
+//! Compares the anomalies counted in random histories with the tables in `counts.md`.
 //!
 //! The seeds are fixed, but any change to the protocols reshuffles their random choices. So a count may differ from
 //! the table by its [`noise`]. A count of zero has no noise.
@@ -6,7 +6,7 @@
 use std::fs;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
-const GUARANTEES: &str = "docs/guarantees.md";
+const COUNTS: &str = "crates/sim/tests/counts.md";
 const DIFFERENCES: &str = "gossip-cli/tests/mixed_versions/differential/README.md";
 
 #[derive(Debug, PartialEq)]
@@ -38,9 +38,9 @@ fn number(cell: &str) -> Option<u64> {
     cell.replace(' ', "").parse().ok()
 }
 
-/// Takes the text of the pages [`GUARANTEES`] and [`DIFFERENCES`].
-fn judge(guarantees: &str, differences: &str, name: &str, count: u64) -> Verdict {
-    let figures = row(guarantees, name).and_then(|cells| Some((number(cells.get(1)?)?, number(cells.get(2)?)?)));
+/// Takes the text of the pages [`COUNTS`] and [`DIFFERENCES`].
+fn judge(table: &str, differences: &str, name: &str, count: u64) -> Verdict {
+    let figures = row(table, name).and_then(|cells| Some((number(cells.get(1)?)?, number(cells.get(2)?)?)));
     let Some((released, current)) = figures else { return Verdict::Unlisted };
     let accepted = row(differences, name).and_then(|cells| number(cells.get(1)?));
     let limit = released.max(accepted.unwrap_or(0));
@@ -57,12 +57,12 @@ fn judge(guarantees: &str, differences: &str, name: &str, count: u64) -> Verdict
 /// Prints the counts, and fails if one has risen since the last release or differs from the published figure.
 pub(crate) fn check(counts: &[(&str, u64)]) {
     let read = |page: &str| fs::read_to_string(format!("{REPOSITORY}/{page}")).unwrap();
-    let guarantees = read(GUARANTEES);
+    let table = read(COUNTS);
     let differences = read(DIFFERENCES);
 
     let mut failures = Vec::new();
     for &(name, count) in counts {
-        let verdict = judge(&guarantees, &differences, name, count);
+        let verdict = judge(&table, &differences, name, count);
         println!("{name:<44} {count:>8}  {verdict:?}");
         if verdict != Verdict::Passed {
             failures.push(format!("{name} = {count}: {verdict:?}"));
@@ -70,7 +70,7 @@ pub(crate) fn check(counts: &[(&str, u64)]) {
     }
     assert!(
         failures.is_empty(),
-        "{}\nUpdate the table in {GUARANTEES}. A rise also needs an accepted difference in {DIFFERENCES}.",
+        "{}\nUpdate the table in {COUNTS}. A rise also needs an accepted difference in {DIFFERENCES}.",
         failures.join("\n")
     );
 }

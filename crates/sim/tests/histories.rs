@@ -4,7 +4,7 @@
 //! `GOSSIP_HISTORIES=7` or `GOSSIP_HISTORIES=0..300` chooses the seeds. One seed prints the history of each finding. Several
 //! seeds print the shortest history of each kind of finding.
 //!
-//! With `GOSSIP_FULL=1`, the anomalies that the manual permits are counted and compared with `docs/guarantees.md`.
+//! With `GOSSIP_FULL=1`, the anomalies that the manual permits are counted and compared with `counts.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -13,7 +13,7 @@ use gossip_sim::histories::{self, Finding, Hazards, Limit, Service, Violation};
 
 use crate::{size, sized};
 
-/// The number of histories behind each count in `docs/guarantees.md`.
+/// The number of histories behind each count in `counts.md`.
 const COUNTED_SEEDS: u64 = 1000;
 
 fn seeds(default: Range<u64>) -> Range<u64> {
