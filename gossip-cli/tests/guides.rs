@@ -158,6 +158,7 @@ fn each_link_leads_to_a_file_and_a_heading() {
         "CONTRIBUTING.md",
         "benches/README.md",
         "crates/sim/tests/counts.md",
+        "examples/README.md",
         "gossip-cli/tests/mixed_versions/differential/README.md",
     ];
 
