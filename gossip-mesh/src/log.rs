@@ -50,19 +50,21 @@ pub(crate) fn not_handed_over(owed: &UnfinishedWork) {
         UnfinishedWork::Letters(count) => {
             warn!("{count} unread messages are lost, because only an agent with --data-dir keeps them across restarts");
         }
-        Owed::Tasks(_) => warn!(
+        UnfinishedWork::Tasks(_) => warn!(
             "not handed over to another member: {owed}; unless this member restarts with a data directory, those \
              tasks or their results may be lost, so look for them with `gossip tasks --all` on another member"
         ),
-        Owed::Writes(_) => warn!(
+        UnfinishedWork::Writes(_) => warn!(
             "not handed over to another member: {owed}; unreplicated writes survive only if this member restarts with \
              its data directory"
         ),
-        Owed::Messages(_) => {
+        UnfinishedWork::Messages(_) => {
             warn!("not handed over to another member: {owed}; without an acknowledgement, delivery is not guaranteed");
         }
-        Owed::Answers(_) => warn!("not handed over to another member: {owed}; the callers will receive no response"),
-        Owed::Seat => warn!(
+        UnfinishedWork::Answers(_) => {
+            warn!("not handed over to another member: {owed}; the callers will receive no response")
+        }
+        UnfinishedWork::Seat => warn!(
             "not handed over to another member: {owed}; the committee has one voter fewer until this member returns \
              or is replaced"
         ),

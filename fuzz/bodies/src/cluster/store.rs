@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::aggregate::Contribution;
-use gossip_core::kv::{Blob, Content, Expect, KvError, KvMut, Pen, Quorum, Scope, Version, WriteOptions};
+use gossip_core::kv::{Blob, Content, Expect, KvError, KvMut, Quorum, Scope, Version, VersionAllocator, WriteOptions};
 
 use super::messages::burst;
 use super::network::Cluster;
@@ -92,7 +92,7 @@ impl Write {
         }
     }
 
-    fn update(&self, content: &mut Content, pen: &mut Pen<'_>) {
+    fn update(&self, content: &mut Content, pen: &mut VersionAllocator<'_>) {
         let element = Blob::from(&self.number.to_be_bytes()[..]);
         match self.kind {
             9..12 => content.counter().add(pen, self.number),
