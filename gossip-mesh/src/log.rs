@@ -62,7 +62,7 @@ pub(crate) fn not_handed_over(owed: &UnfinishedWork) {
             warn!("not handed over to another member: {owed}; without an acknowledgement, delivery is not guaranteed");
         }
         UnfinishedWork::Answers(_) => {
-            warn!("not handed over to another member: {owed}; the callers will receive no response")
+            warn!("not handed over to another member: {owed}; the callers will receive no response");
         }
         UnfinishedWork::Seat => warn!(
             "not handed over to another member: {owed}; the committee has one voter fewer until this member returns \

@@ -41,7 +41,7 @@ fn long_idle_periods_are_not_pauses() {
             assert_eq!(node.paused(), Duration::ZERO, "round {round}");
             match round % 3 {
                 0 => _ = node.kv_mut(now).set(Scope::Shared, b"key", &[round; 5000]).unwrap(),
-                1 => _ = node.broadcasts_mut(now).publish(b"topic", &[round; 5000]).unwrap(),
+                1 => _ = node.broadcasts_mut(now).send(b"topic", &[round; 5000]).unwrap(),
                 _ => {}
             }
         });

@@ -5,6 +5,7 @@
 
 #![deny(warnings)]
 #![allow(dead_code, reason = "the functions only have to compile")]
+#![allow(unused_qualifications, reason = "each released path of an item is named")]
 
 #[cfg(feature = "std-crates")]
 mod adapters;

@@ -230,7 +230,7 @@ mod tests {
         let mut kv = node.kv_mut(Instant::ZERO);
         let stamp = kv.stamp();
         let change = |content: &mut Content, pen: &mut VersionAllocator<'_>| {
-            changes.iter().for_each(|one| apply(content, pen, stamp, one))
+            changes.iter().for_each(|one| apply(content, pen, stamp, one));
         };
         kv.update(Scope::Shared, b"k", change).unwrap();
         node

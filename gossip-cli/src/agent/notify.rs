@@ -2,6 +2,8 @@
 
 use std::ffi::OsStr;
 use std::io;
+#[cfg(target_os = "linux")]
+use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 /// Sends `READY=1` to `NOTIFY_SOCKET`, if that variable is set.
@@ -15,7 +17,7 @@ pub(super) fn ready() -> io::Result<()> {
 fn address(socket: &OsStr) -> io::Result<SocketAddr> {
     #[cfg(target_os = "linux")]
     if let Some(name) = socket.as_encoded_bytes().strip_prefix(b"@") {
-        return std::os::linux::net::SocketAddrExt::from_abstract_name(name);
+        return SocketAddr::from_abstract_name(name);
     }
     SocketAddr::from_pathname(socket)
 }
