@@ -36,7 +36,9 @@ fn blocked_udp_is_a_warning_at_both_ends_with_any_number_of_relays() {
         let own = problems(&mut world, blocked);
         assert!(matches!(&own[..], [it] if it.kind == Kind::UdpBlocked && !it.is_failure), "{size}: {own:#?}");
         let of_others: Vec<Problem> = (0..blocked).flat_map(|member| problems(&mut world, member)).collect();
-        let names_it = |problem: &Problem| problem.message.contains(&format!("between this agent and n{blocked}"));
+        // Two members cannot tell which of them is behind the firewall.
+        let peer = if size == 2 { "other members".into() } else { format!("n{blocked}") };
+        let names_it = |problem: &Problem| problem.message.contains(&format!("between this agent and {peer}"));
         assert!(of_others.iter().any(names_it), "{size}: {of_others:#?}");
 
         world.set_filter(blocked, None);

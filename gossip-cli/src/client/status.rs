@@ -126,7 +126,7 @@ fn fullest(limits: &[LimitUsage]) -> Option<String> {
     let percent = |limit: &LimitUsage| 100.0 * limit.used as f64 / limit.max.max(1) as f64;
     let limit = limits.iter().max_by(|a, b| percent(a).total_cmp(&percent(b)))?;
     Some(format!(
-        "the most used limit is `{}`: {} of {} ({} %)",
+        "closest to its limit is {}: {} of {} ({} %)",
         limit.name,
         limit.used,
         limit.max,
