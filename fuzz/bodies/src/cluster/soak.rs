@@ -73,14 +73,16 @@ struct Trend {
     held: i64,
     /// Number of consecutive periods in which the memory has grown.
     growing_periods: u32,
-    /// The distance to the memory bound at the end of the warm-up, and at the end of the previous period.
-    warm_headroom: Option<i64>,
+    /// The distance to the memory bound that must remain after the warm-up. Any container may be full at that point, so
+    /// this allows for the memory to double.
+    min_headroom: Option<i64>,
+    /// The distance to the memory bound at the end of the previous period.
     headroom: i64,
 }
 
 impl Trend {
     fn new(subject: &Subject) -> Self {
-        Self { held: subject.held(), growing_periods: 0, warm_headroom: None, headroom: 0 }
+        Self { held: subject.held(), growing_periods: 0, min_headroom: None, headroom: 0 }
     }
 
     /// Returns whether the memory has grown. In a long soak, growth does not count if the node's contents explain it.
@@ -96,7 +98,7 @@ impl Trend {
         }
 
         let headroom = subject.headroom();
-        let lost = *self.warm_headroom.get_or_insert(headroom) - headroom;
+        let lost = *self.min_headroom.get_or_insert(headroom - self.held) - headroom;
         assert!(
             lost <= MAX_UNEXPLAINED || self.growing_periods < STEADY_PERIODS,
             "{lost} bytes of growth in {} rounds have no explanation",

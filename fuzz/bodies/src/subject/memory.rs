@@ -21,10 +21,21 @@ const MESSAGE_BYTE: usize = 4;
 /// Memory for what the store remembers of an expired key after dropping it, and the total without a memory budget.
 const EXPIRED_KEY: usize = 1024;
 const MAX_EXPIRED: usize = 10 << 20;
+/// Memory for each received part of a large payload that waits to be announced, and the node's limit on those.
+const ANNOUNCED_PART: usize = 24;
+const MAX_ANNOUNCED_PARTS: usize = 8192;
+/// Memory for the first and last sequence numbers of each publisher.
+const PUBLISHER: usize = 384;
+/// Memory for each response that a rate limit may hold back, and the sum of the limits of the queues that the node does
+/// not report: those for direct messages, keys, large payloads and aggregates.
+const DEFERRED_RESPONSE: usize = 288;
+const MAX_DEFERRED_RESPONSES: usize = 4096 + 1024 + 1024 + 512;
 /// Memory for each entry of a queue.
 const QUEUED: usize = 512;
 /// Memory for each byte of input whose responses or events have not been polled.
 const UNPOLLED_BYTE: usize = 8;
+/// Number of bytes that an input counts as while its events are unread, because even the shortest can cause an event.
+const MIN_UNREAD_LEN: usize = 48;
 /// Memory for each byte of the longest input, which the node may keep while it reassembles, relays or retransmits.
 const LONGEST_BYTE: usize = 8;
 /// Memory for each byte of a restored snapshot. Its smallest parts are runs of one counter, each from another writer.
@@ -50,6 +61,9 @@ struct Peaks {
     has_expired_keys: bool,
     expired_bytes: usize,
     message_bytes: usize,
+    announced_parts: usize,
+    publishers: usize,
+    deferred_responses: usize,
     queued: usize,
     directs: usize,
     unpolled_bytes: usize,
@@ -61,7 +75,7 @@ impl Memory {
     /// Records a packet or a command's payload that the node is about to receive.
     pub(super) fn add_input(&mut self, len: usize) {
         self.unanswered += len;
-        self.unread += len;
+        self.unread += len.max(MIN_UNREAD_LEN);
         raise(&mut self.peaks.unpolled_bytes, self.unanswered + self.unread);
         raise(&mut self.peaks.longest_input, len);
     }
@@ -125,6 +139,13 @@ impl Peaks {
         raise(&mut self.message_bytes, message_bytes + node.broadcasts().bulk_bytes());
         raise(&mut self.directs, node.directs().pending());
 
+        let stats = node.stats();
+        raise(&mut self.publishers, node.known_publishers());
+        self.announced_parts = (stats.bulk_parts as usize).min(MAX_ANNOUNCED_PARTS);
+        if node.config().max_bytes_per_second > 0 {
+            self.deferred_responses = (stats.packets_received as usize).min(MAX_DEFERRED_RESPONSES);
+        }
+
         self.has_expired_keys |= kv.expired_bytes() > 0;
         if self.has_expired_keys {
             let limit = node.memory_of_keys().map_or(MAX_EXPIRED, |(_, share)| share);
@@ -143,6 +164,9 @@ impl Peaks {
             + self.stored_bytes * STORED_BYTE
             + self.expired_bytes
             + self.message_bytes * MESSAGE_BYTE
+            + self.announced_parts * ANNOUNCED_PART
+            + self.publishers * PUBLISHER
+            + self.deferred_responses * DEFERRED_RESPONSE
             + self.queued * QUEUED
             + self.directs * (QUEUED + self.longest_input)
             + self.unpolled_bytes * UNPOLLED_BYTE

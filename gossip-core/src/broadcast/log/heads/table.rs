@@ -53,6 +53,10 @@ impl Heads {
         self.capacity = self.capacity.min(capacity);
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.heads.len()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.heads.is_empty()
     }
