@@ -45,18 +45,18 @@ pub(crate) async fn problems<P: Address>(shared: Arc<Shared<P>>) {
     }
 }
 
-pub(crate) fn not_handed_over(owed: &UnfinishedWork) {
+pub(crate) fn not_handed_over(owed: &UnfinishedWork, has_disk: bool) {
     match owed {
         UnfinishedWork::Letters(count) => {
             warn!("{count} unread messages are lost, because only an agent with --data-dir keeps them across restarts");
         }
-        UnfinishedWork::Tasks(_) => warn!(
-            "not handed over to another member: {owed}; unless this member restarts with a data directory, those \
-             tasks or their results may be lost, so look for them with `gossip tasks --all` on another member"
+        UnfinishedWork::Tasks(_) | UnfinishedWork::Writes(_) if has_disk => warn!(
+            "not handed over to another member: {owed}; no other member has confirmed a copy, so restart this member \
+             with its data directory to resume replication"
         ),
-        UnfinishedWork::Writes(_) => warn!(
-            "not handed over to another member: {owed}; unreplicated writes survive only if this member restarts with \
-             its data directory"
+        UnfinishedWork::Tasks(_) | UnfinishedWork::Writes(_) => warn!(
+            "not handed over to another member: {owed}; no other member has confirmed a copy and this member has no \
+             data directory, so that data may be lost"
         ),
         UnfinishedWork::Messages(_) => {
             warn!("not handed over to another member: {owed}; without an acknowledgement, delivery is not guaranteed");
@@ -65,8 +65,8 @@ pub(crate) fn not_handed_over(owed: &UnfinishedWork) {
             warn!("not handed over to another member: {owed}; the callers will receive no response");
         }
         UnfinishedWork::Seat => warn!(
-            "not handed over to another member: {owed}; the committee has one voter fewer until this member returns \
-             or is replaced"
+            "not handed over to another member: {owed}; no member could replace this one as a voter, so the committee \
+             has one voter fewer until it returns"
         ),
         _ => warn!("not handed over to another member: {owed}"),
     }

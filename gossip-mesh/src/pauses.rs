@@ -52,8 +52,8 @@ impl PauseLog {
             self.next_refutation_line_at = now + LOG_INTERVAL;
             let times = if refutations > 1 { format!(" {refutations} times") } else { String::new() };
             lines.push(format!(
-                "other members listed this one as down or departed{times}, and it has refuted that by announcing that \
-                 it is alive; unless it was paused or restarted, check the network with `gossip reachability`"
+                "other members marked this member as down{times}, but it has rejoined (refuted the report); if it was not \
+                 paused or restarted, check the network with `gossip reachability`"
             ));
         }
         lines

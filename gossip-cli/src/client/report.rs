@@ -17,8 +17,11 @@ pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
             return Ok(());
         }
         let row = |it: &PastProblem| {
-            let lasted =
-                format!("{}{}", span(it.to_ms.saturating_sub(it.from_ms)), if it.open { ", goes on" } else { "" });
+            let lasted = format!(
+                "{}{}",
+                span(it.to_ms.saturating_sub(it.from_ms)),
+                if it.open { ", goes on (unresolved)" } else { "" }
+            );
             vec![format!("{} ago", span(report.now_ms.saturating_sub(it.from_ms))), lasted, it.problem.clone()]
         };
         output::line("")?;
@@ -38,7 +41,7 @@ fn summary(report: &Report) -> Vec<String> {
         format!("  running      {}; starts: {}", span(running_ms), n("starts")),
         match n("problems") + troubled_ms {
             0 => "  problems     none".into(),
-            _ => format!("  problems     {} new; at least one was active for {}", n("problems"), span(troubled_ms)),
+            _ => format!("  problems     {} began; total time with problems: {}", n("problems"), span(troubled_ms)),
         },
         format!("  members      {alive} alive"),
     ];
@@ -49,8 +52,8 @@ fn summary(report: &Report) -> Vec<String> {
         (
             "messages",
             &[
-                ("direct_delivered", "delivered"),
-                ("direct_failed", "undelivered"),
+                ("direct_delivered", "sent and acknowledged"),
+                ("direct_failed", "unacknowledged"),
                 ("direct_received", "received"),
                 ("message_gaps", "gaps in broadcasts"),
             ],
@@ -60,9 +63,9 @@ fn summary(report: &Report) -> Vec<String> {
             &[
                 ("tasks_submitted", "submitted"),
                 ("tasks_done", "done"),
-                ("tasks_not_done", "not done"),
-                ("tasks_repeated", "retried"),
-                ("tasks_started", "run here"),
+                ("tasks_not_done", "ended without success"),
+                ("tasks_repeated", "retries"),
+                ("tasks_started", "attempts run on this agent"),
             ],
         ),
         ("committee", &[("decisions", "decisions")]),
@@ -70,10 +73,13 @@ fn summary(report: &Report) -> Vec<String> {
     for (title, counts) in groups {
         let counts = counts.iter().filter(|(name, _)| n(name) > 0).map(|(name, words)| format!("{} {words}", n(name)));
         let text = counts.collect::<Vec<_>>().join(", ");
-        lines.extend((!text.is_empty()).then(|| format!("  {title:12} {text}")));
+        let scope = if title == "messages" { " (direct messages, including task and committee traffic)" } else { "" };
+        lines.extend((!text.is_empty()).then(|| format!("  {title:12} {text}{scope}")));
     }
-    for (title, name) in [("a task", "task_time"), ("a decision", "decision_time")] {
-        lines.extend(times(&report.total.counts, name).map(|text| format!("  {title:12} {text}")));
+    let histograms =
+        [("a task", "task_time", "from submission to success"), ("a decision", "decision_time", "to commit")];
+    for (title, name, scope) in histograms {
+        lines.extend(times(&report.total.counts, name).map(|text| format!("  {title:12} {text} (time {scope})")));
     }
     if report.hours.len() > 2 {
         lines.push(format!("  by the hour  {}  traffic", curve(report, |hour| of(hour, "bytes_sent"))));
@@ -86,11 +92,10 @@ fn summary(report: &Report) -> Vec<String> {
 /// Describes the failures that this agent detected in others, and those that others detected in it.
 fn failure_detection(counts: &Counters) -> Vec<String> {
     let n = |name: &str| counts.get(name).copied().unwrap_or(0);
-    let times = |name| if n(name) == 1 { "once".into() } else { format!("{} times", n(name)) };
     let lines = [
-        ("suspicions", format!("this agent suspected another member of having failed {}", times("suspicions"))),
-        ("verdicts", format!("this agent declared another member down {}", times("verdicts"))),
-        ("refutations", format!("this agent refuted a report of its own failure {}", times("refutations"))),
+        ("suspicions", format!("times this agent suspected that another member had failed: {}", n("suspicions"))),
+        ("verdicts", format!("times this agent declared another member down: {}", n("verdicts"))),
+        ("refutations", format!("times this agent was wrongly reported as failed: {}", n("refutations"))),
         ("paused_ms", format!("this agent's process was paused for at least {} in total", span(n("paused_ms")))),
     ];
     lines.into_iter().filter(|(name, _)| n(name) > 0).map(|(_, line)| format!("               {line}")).collect()
@@ -169,7 +174,7 @@ mod tests {
     fn verdicts_on_others_are_distinguished_from_those_on_this_agent() {
         assert_eq!(failure_detection(&Counters::new()), Vec::<String>::new());
         let text = failure_detection(&[("refutations".into(), 1), ("paused_ms".into(), 8200)].into()).join("\n");
-        assert!(text.contains("its own failure once") && text.contains("paused for at least 8 s"), "{text}");
+        assert!(text.contains("reported as failed: 1") && text.contains("paused for at least 8 s"), "{text}");
         assert!(!text.contains("another member"), "{text}");
     }
 

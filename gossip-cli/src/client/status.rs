@@ -58,11 +58,17 @@ fn lines(health: &Health) -> Vec<String> {
     let Convergence { holding, known, oldest_ms, .. } = convergence;
     let held = writes_held(health);
     let oldest = oldest_ms.map(|ms| format!("; the oldest missing write is {} old", seconds(ms))).unwrap_or_default();
-    let progress = if holding < known && health.problems.is_empty() { " (replication is in progress)" } else { "" };
+    let remark = if *known <= 1 && may_miss_members(health) {
+        " (this agent is alone, so it may be missing writes)"
+    } else if holding < known && health.problems.is_empty() {
+        " (replication is in progress)"
+    } else {
+        ""
+    };
     let mut lines = vec![
         format!("{name}: {verdict}"),
         format!("  members      {}", members.collect::<Vec<_>>().join(", ")),
-        format!("  convergence  {holding} of {known} members have {held}{oldest}{progress}"),
+        format!("  convergence  {holding} of {known} members have {held}{oldest}{remark}"),
     ];
     for Lag { name, status, writes: count, bytes, lag_ms } in &convergence.lagging {
         let (writes, time) = (if *count == 1 { "write" } else { "writes" }, seconds(*lag_ms));
@@ -140,7 +146,7 @@ fn coverage(health: &Health) -> Option<String> {
     let is_harmless_miss = have < asked && !has_problem(health, Kind::Coverage);
     let remark = if is_harmless_miss { "; an occasional miss is normal" } else { "" };
     (asked >= MIN_SAMPLES && health.members.alive > 1)
-        .then(|| format!("{have} of {asked} sampled deliveries of published messages were confirmed{remark}"))
+        .then(|| format!("broadcast delivery: {have} of {asked} spot checks passed{remark}"))
 }
 
 /// Milliseconds as seconds, with a tenth.
@@ -208,10 +214,10 @@ mod tests {
         let mut health = json!({ "members": { "alive": 3 }, "messages": { "have": 0, "asked": 1 } });
         assert!(!text_of(&health).contains("messages"));
         health["messages"] = json!({ "have": 31, "asked": 32 });
-        assert!(text_of(&health).contains("31 of 32 sampled") && text_of(&health).contains("is normal"));
+        assert!(text_of(&health).contains("31 of 32 spot checks") && text_of(&health).contains("is normal"));
         health["messages"]["have"] = 8.into();
         health["problems"] = json!([{ "kind": "coverage" }]);
-        assert!(text_of(&health).contains("8 of 32 sampled") && !text_of(&health).contains("is normal"));
+        assert!(text_of(&health).contains("8 of 32 spot checks") && !text_of(&health).contains("is normal"));
     }
 
     #[test]

@@ -9,10 +9,11 @@ use super::{Kind, Problem, names};
 
 pub(crate) fn problems<P: Peer>(node: &Node<P>, tasks: &Tasks, now: Instant) -> impl Iterator<Item = Problem> {
     let failing = describe(node, Kind::WorkerFailing, &tasks.failing_workers(now), |names| {
-        let message = format!("tasks keep failing on {names}, but not on all workers");
+        let message =
+            format!("tasks keep failing on {names}: either the workers there are broken, or the tasks are invalid");
         let next = format!(
-            "read the errors in the output of the workers on {names}, and repair or stop those workers; if the tasks \
-             are invalid instead, cancel them; `gossip tasks` lists the waiting and failed tasks"
+            "read the errors in the output of the workers on {names}; repair or stop a broken worker, and cancel \
+             invalid tasks, which `gossip tasks` lists; the next successful task there ends this warning"
         );
         (message, next)
     });
