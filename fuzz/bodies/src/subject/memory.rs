@@ -16,6 +16,11 @@ const MEMBER: usize = 3072;
 const KEY: usize = 768;
 /// Memory for each byte of the node's snapshot, which has its keys, values and runs of versions.
 const STORED_BYTE: usize = 6;
+/// Additional memory for each of those bytes that is not a plain value. Counters, sets and causal contexts keep a small
+/// allocation for every few bytes.
+const STRUCTURED_BYTE: usize = 24;
+/// Memory for each byte of the large keys that are being downloaded.
+const DOWNLOADED_BYTE: usize = 2;
 /// Memory for each byte that the node reports for its message cache, reorder buffer and large payloads.
 const MESSAGE_BYTE: usize = 4;
 /// Memory for what the store remembers of an expired key after dropping it, and the total without a memory budget.
@@ -58,6 +63,8 @@ struct Peaks {
     members: usize,
     keys: usize,
     stored_bytes: usize,
+    structured_bytes: usize,
+    downloaded_bytes: usize,
     has_expired_keys: bool,
     expired_bytes: usize,
     message_bytes: usize,
@@ -136,6 +143,7 @@ impl Peaks {
         let message_bytes = broadcast.history_bytes.peak + broadcast.ordered_bytes.peak;
         raise(&mut self.keys, kv.len() + kv.tombstones());
         raise(&mut self.stored_bytes, kv.expired_bytes());
+        raise(&mut self.downloaded_bytes, node.kv_download_bytes());
         raise(&mut self.message_bytes, message_bytes + node.broadcasts().bulk_bytes());
         raise(&mut self.directs, node.directs().pending());
 
@@ -155,13 +163,19 @@ impl Peaks {
 
     /// This takes time in proportion to the store, so it is called only when the result matters.
     fn measure_store(&mut self, node: &Node<u64>) {
-        raise(&mut self.stored_bytes, node.snapshot().to_vec().len());
+        let stored = node.snapshot().to_vec().len();
+        let plain_keys = node.kv().keys(None, b"").filter(|key| key.is_plain());
+        let plain: usize = plain_keys.filter_map(|key| Some(key.entry()?.value.len())).sum();
+        raise(&mut self.stored_bytes, stored);
+        raise(&mut self.structured_bytes, stored.saturating_sub(plain));
     }
 
     fn bound(&self) -> usize {
         BASE + self.members * MEMBER
             + self.keys * KEY
             + self.stored_bytes * STORED_BYTE
+            + self.structured_bytes * STRUCTURED_BYTE
+            + self.downloaded_bytes * DOWNLOADED_BYTE
             + self.expired_bytes
             + self.message_bytes * MESSAGE_BYTE
             + self.announced_parts * ANNOUNCED_PART
