@@ -22,12 +22,14 @@ impl<P: Peer> Awaited<P> {
     }
 
     /// Waits with no timeout until enough members have acknowledged the write. Returns `false` if the node was closed
-    /// first, or the write is not awaited. This method is cancel safe.
+    /// first, or if [`await_acks`](gossip_core::kv::KvMut::await_acks) was not called for the write. This method is
+    /// cancel safe.
     pub async fn enough(&mut self) -> bool {
         self.handle.coop().cooperate().await;
         loop {
-            if let Some(enough) = self.read_acks(|acks| acks.is_enough()).filter(|enough| *enough) {
-                return enough;
+            let Some(is_enough) = self.read_acks(|acks| acks.is_enough()) else { return false };
+            if is_enough {
+                return true;
             }
             // Events for other writes also arrive here, and this write's event may be dropped, so read the state from
             // the node.
@@ -127,6 +129,13 @@ mod tests {
         let (_a, _b, handle, version) = written();
         drop(handle.awaited(version));
         assert!(handle.with(|node, _| node.kv().acks(version).is_none()));
+    }
+
+    #[test]
+    fn write_without_requested_acks_does_not_wait() {
+        let (_a, _b, handle, _) = written();
+        let version = handle.with(|node, now| node.kv_mut(now).set(Scope::Shared, b"other", b"v")).unwrap();
+        assert_eq!(poll(&mut handle.awaited(version)), Poll::Ready(false));
     }
 
     #[test]
