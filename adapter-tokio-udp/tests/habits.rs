@@ -101,13 +101,13 @@ fn a_shutdown_during_the_end_of_its_runtime_returns() {
 /// Runs in a process of its own, because it uses up the file descriptors.
 #[test]
 #[cfg(target_os = "linux")]
-fn node_runs_its_timers_without_a_free_descriptor() {
+fn node_leaves_the_last_descriptors_to_its_host() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
     const IS_CHILD: &str = "GOSSIP_TEST_CHILD";
     if std::env::var_os(IS_CHILD).is_none() {
         let mut child = gossip_conformance::child::child_command(std::env::current_exe().unwrap());
-        let output = child.env(IS_CHILD, "1").arg("node_runs_its_timers_without_a_free_descriptor").output().unwrap();
+        let output = child.env(IS_CHILD, "1").arg("node_leaves_the_last_descriptors_to_its_host").output().unwrap();
         let stdout = String::from_utf8_lossy(&output.stdout);
         assert!(output.status.success() && stdout.contains("1 passed"), "{stdout}");
         return;
@@ -119,10 +119,13 @@ fn node_runs_its_timers_without_a_free_descriptor() {
         let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let node = bind("127.0.0.1:0".parse().unwrap(), Options::named("a", config)).await.unwrap();
         // The node's task has not run yet, so it has not opened its timer.
-        setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..getrlimit(Resource::Nofile) }).unwrap();
+        setrlimit(Resource::Nofile, Rlimit { current: Some(40), ..getrlimit(Resource::Nofile) }).unwrap();
+        let free = || std::iter::from_fn(|| std::fs::File::open("/dev/null").ok()).collect::<Vec<_>>();
+        let free_before = free().len();
 
         // Only the node's timer can report that the contact has not answered.
         let joined = tokio::time::timeout(LIMIT, node.handle().join(silent.local_addr().unwrap())).await.unwrap();
         assert_eq!(joined, Err(gossip_adapter_tokio_udp::JoinFailure::NoAnswer));
+        assert_eq!(free().len(), free_before);
     });
 }

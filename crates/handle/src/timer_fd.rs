@@ -6,10 +6,13 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use rustix::process::{Resource, getrlimit};
 use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec};
 
 /// Maximum number of open timers in a process, so that a program with many nodes does not run out of descriptors.
 const MAX_OPEN: usize = 4;
+/// Number of descriptors that must remain below the process's limit. Sockets need them more than a timer does.
+const MIN_SPARE_DESCRIPTORS: u64 = 64;
 /// Minimum wait, matching the resolution of runtime timers. Zero would disarm the timer.
 const MIN_WAIT: Duration = Duration::from_millis(1);
 
@@ -24,6 +27,11 @@ impl TimerFd {
     /// use another kind of timer.
     pub fn open() -> Option<Self> {
         let fd = rustix::time::timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC).ok()?;
+        // The system assigns the lowest free number, so all numbers below this one are in use.
+        let in_use = u64::try_from(fd.as_raw_fd()).ok()? + 1;
+        if getrlimit(Resource::Nofile).current.is_some_and(|limit| limit < in_use + MIN_SPARE_DESCRIPTORS) {
+            return None;
+        }
         OPEN.fetch_update(Relaxed, Relaxed, |open| (open < MAX_OPEN).then_some(open + 1)).ok()?;
         Some(Self(fd))
     }
