@@ -79,7 +79,7 @@ fn lines(health: &Health) -> Vec<String> {
     lines.extend(coverage(health).map(|coverage| format!("  messages     {coverage}")));
     let (staleness, sent, received) =
         (seconds(convergence.staleness_ms), traffic.sent_per_second, traffic.received_per_second);
-    let scope = if may_miss_members(health) { ", relative to the members that it can reach" } else { "" };
+    let scope = if may_miss_members(health) { "; writes on unreachable members may be missing" } else { "" };
     lines.push(format!("  staleness    local reads are at most {staleness} stale{scope}"));
     lines.push(format!("  traffic      sent {sent} B/s, received {received} B/s on average since the start"));
     let BytesByProtocol { aggregates, broadcast, direct, map, membership, monitor } = traffic.sent_by_protocol;
@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn an_agent_that_is_alone_after_a_restart_does_not_call_its_state_fresh() {
         let text = text_of(&json!({ "members": { "alive": 1 }, "problems": [{ "kind": "isolated" }] }));
-        assert!(text.contains("stale, relative to the members that it can reach"), "{text}");
+        assert!(text.contains("stale; writes on unreachable members may be missing"), "{text}");
     }
 
     #[test]
