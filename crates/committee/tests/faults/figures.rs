@@ -80,7 +80,7 @@ fn figures() {
     assert!(took < Duration::from_millis(600), "{took:?}");
     for (name, limit, is_cut) in LINKS {
         let mut pauses: Vec<Duration> =
-            (1..=crate::size(2, RUNS)).map(|seed| broken_links(seed, limit, is_cut)).collect();
+            (1..=crate::sized(2, RUNS)).map(|seed| broken_links(seed, limit, is_cut)).collect();
         pauses.sort_unstable();
         let (median, longest) = (percentile(&pauses, 50), percentile(&pauses, 100));
         println!("{name}: median of the longest pauses {median} ms, the longest {longest} ms");
