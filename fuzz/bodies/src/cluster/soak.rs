@@ -24,6 +24,9 @@ const MAX_UNEXPLAINED: i64 = 64 << 10;
 /// The work that the first period may cause, and the work after which no other period begins.
 const FIRST_FUEL: isize = 2 * FUEL;
 const MAX_FUEL: isize = 150 * FUEL;
+/// A soak also ends once the members have allocated this often. Fuel does not cover it, because one write to a large
+/// set or counter takes time in proportion to its size.
+const MAX_ALLOCATIONS: u64 = 1_000_000;
 
 impl Cluster {
     /// Repeats the first few of `steps`, and returns the others.
@@ -59,6 +62,9 @@ impl Cluster {
     }
 
     fn repeat(&mut self, steps: &[&[u8]], variation: Variation) {
+        if self.members.iter().map(|member| member.subject.allocations()).sum::<u64>() > MAX_ALLOCATIONS {
+            self.fuel = 0;
+        }
         for step in steps {
             if self.has_fuel() {
                 let mut input = Input::varied(step, variation);

@@ -29,6 +29,9 @@ const MAX_EXPIRED: usize = 10 << 20;
 /// Memory for each received part of a large payload that waits to be announced, and the node's limit on those.
 const ANNOUNCED_PART: usize = 24;
 const MAX_ANNOUNCED_PARTS: usize = 8192;
+/// The node's limit on parts that arrive before their manifest. It does not report them, so each long input counts.
+const MAX_EARLY_BYTES: usize = 128 << 10;
+const MIN_EARLY_PART_LEN: usize = 256;
 /// Memory for the first and last sequence numbers of each publisher.
 const PUBLISHER: usize = 384;
 /// Memory for each response that a rate limit may hold back, and the sum of the limits of the queues that the node does
@@ -51,6 +54,8 @@ const RESTORED_BYTE: usize = 16;
 pub(super) struct Memory {
     /// Number of bytes that are allocated.
     pub(super) held: i64,
+    /// Number of allocations so far.
+    pub(super) allocations: u64,
     /// Bytes of input since the node last had nothing to send.
     unanswered: usize,
     /// Bytes of input since the node last had no events.
@@ -69,6 +74,7 @@ struct Peaks {
     expired_bytes: usize,
     message_bytes: usize,
     announced_parts: usize,
+    early_bytes: usize,
     publishers: usize,
     deferred_responses: usize,
     queued: usize,
@@ -85,6 +91,9 @@ impl Memory {
         self.unread += len.max(MIN_UNREAD_LEN);
         raise(&mut self.peaks.unpolled_bytes, self.unanswered + self.unread);
         raise(&mut self.peaks.longest_input, len);
+        if len >= MIN_EARLY_PART_LEN {
+            self.peaks.early_bytes = (self.peaks.early_bytes + len).min(MAX_EARLY_BYTES);
+        }
     }
 
     pub(super) fn add_snapshot(&mut self, len: usize) {
@@ -103,6 +112,7 @@ impl Memory {
     pub(super) fn record(&mut self, node: &Node<u64>, call: &allocation_counter::AllocationInfo) {
         let most = self.held + call.bytes_max as i64;
         self.held += call.bytes_current;
+        self.allocations += call.count_total;
         if call.count_total == 0 {
             return;
         }
@@ -179,6 +189,7 @@ impl Peaks {
             + self.expired_bytes
             + self.message_bytes * MESSAGE_BYTE
             + self.announced_parts * ANNOUNCED_PART
+            + self.early_bytes
             + self.publishers * PUBLISHER
             + self.deferred_responses * DEFERRED_RESPONSE
             + self.queued * QUEUED

@@ -95,6 +95,11 @@ impl Subject {
         self.memory.held
     }
 
+    /// Returns the number of allocations so far, as a reproducible measure of the node's work.
+    pub(crate) fn allocations(&self) -> u64 {
+        self.memory.allocations
+    }
+
     /// Returns how many more bytes the node may allocate.
     pub(crate) fn headroom(&mut self) -> i64 {
         self.memory.headroom(&self.node)
