@@ -34,7 +34,8 @@ impl Subject {
         let (config, broadcasts) = (self.node.config(), self.node.broadcasts());
         assert!(broadcasts.history_bytes() <= config.broadcast.history_bytes);
         assert!(broadcasts.history_len() <= broadcasts.history_bytes());
-        assert!(self.node.members().len() <= config.membership.max_members);
+        // `members()` also lists the members from before a restart, which have no row in the table.
+        assert!(self.node.queues().members.peak <= config.membership.max_members);
         assert!(self.node.directs().pending() <= config.direct.max_pending);
     }
 
