@@ -87,6 +87,8 @@ async def count_agents(workload: Workload) -> Counts:
     async with native.running():
         await asyncio.sleep(settle_seconds)
         counts = await count_in_kernel(native, workload)
+    if workload.profiled == 0:
+        return counts
     for _ in range(_MAX_CLUSTERS):
         profiled = Profiled(workload.members, workload.profiled, disks=workload.disks)
         async with profiled.running():

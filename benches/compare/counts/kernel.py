@@ -1,6 +1,8 @@
-"""Reads the kernel's counts of system calls and datagrams."""
+"""Reads the kernel's counts of system calls, datagrams and wake-ups."""
 
 import asyncio
+import contextlib
+import re
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
@@ -14,6 +16,17 @@ def _datagrams_sent() -> int:
     return int(values[names.index("OutDatagrams")])
 
 
+def _sleeps(pids: Sequence[int]) -> dict[Path, int]:
+    """Returns how often each thread has gone to sleep, and thus been woken."""
+    sleeps = {}
+    for status in (status for pid in pids for status in Path(f"/proc/{pid}/task").glob("*/status")):
+        # Idle threads of the blocking pool may end at any time.
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            [switches] = re.findall(r"^voluntary_ctxt_switches:\s*(\d+)", status.read_text(), re.MULTILINE)
+            sleeps[status] = int(switches)
+    return sleeps
+
+
 async def count(pids: Sequence[int], work: Callable[[], Awaitable[int]]) -> dict[str, float]:
     """`work` returns its number of operations. Unlike strace, a tracepoint leaves the timing of the agents as it is."""
     # perf counts for as long as `cat` runs. The echo of a line shows that it has begun.
@@ -24,9 +37,10 @@ async def count(pids: Sequence[int], work: Callable[[], Awaitable[int]]) -> dict
     try:
         perf.stdin.write(b"\n")
         await perf.stdout.readline()
-        before = _datagrams_sent()
+        datagrams_before, sleeps_before = _datagrams_sent(), _sleeps(pids)
         operations = await work()
-        datagrams = _datagrams_sent() - before
+        datagrams = _datagrams_sent() - datagrams_before
+        wakeups = sum(sleeps - sleeps_before.get(thread, 0) for thread, sleeps in _sleeps(pids).items())
     finally:
         perf.stdin.close()
         _, report = await perf.communicate()
@@ -34,4 +48,5 @@ async def count(pids: Sequence[int], work: Callable[[], Awaitable[int]]) -> dict
     calls = report.split(b",")[0]
     if not calls.isdigit() or int(calls) == 0:
         raise OSError(f"perf has counted no system calls: {report.decode()}")
-    return {"system calls": int(calls) / operations, "datagrams": datagrams / operations}
+    totals = {"system calls": int(calls), "datagrams": datagrams, "wake-ups": wakeups}
+    return {column: total / operations for column, total in totals.items()}

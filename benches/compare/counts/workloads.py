@@ -1,5 +1,6 @@
 """Fixed work for a cluster of agents. Clients go in step, so that the batches do not depend on the machine's speed."""
 
+import asyncio
 import contextlib
 import itertools
 from collections.abc import AsyncIterator, Callable
@@ -12,6 +13,8 @@ from ..servers import Gossip
 
 # Seconds between two checks that all members have all keys. Each check costs an agent as much as 40 keys, and is counted.
 _DRAIN_PAUSE = 0.5
+# Seconds between two sparse messages, so that they share no wake-ups or datagrams.
+_SPARSE_PAUSE = 0.1
 
 
 @dataclass(frozen=True)
@@ -37,6 +40,7 @@ class Workload:
     members: int
     rounds: int
     # The agents under callgrind, with the sender. Each one slows the cluster, so that timers add more to the counts.
+    # With 0, only the kernel counts.
     profiled: int = 2
     disks: bool = False
     counts_deliveries: bool = False
@@ -46,6 +50,17 @@ class Workload:
 async def _messages(cluster: Gossip, *, pipelines: bool = False) -> AsyncIterator[Clients]:
     async with messages.clients(cluster, length=100, batch=32, ahead=0, pipelines=pipelines) as (_, publishers):
         yield Clients(publishers[0])
+
+
+@contextlib.asynccontextmanager
+async def _sparse_messages(cluster: Gossip) -> AsyncIterator[Clients]:
+    async with messages.clients(cluster, length=100, batch=1, ahead=0) as (_, publishers):
+
+        async def step() -> int:
+            await asyncio.sleep(_SPARSE_PAUSE)
+            return await publishers[0]()
+
+        yield Clients(step)
 
 
 @contextlib.asynccontextmanager
@@ -62,6 +77,7 @@ async def _agreed_writes(cluster: Gossip) -> AsyncIterator[Clients]:
 
 
 WORKLOADS = {
+    "sparse delivery": Workload(_sparse_messages, members=8, rounds=200, profiled=0, counts_deliveries=True),
     "delivery": Workload(_messages, members=8, rounds=150, counts_deliveries=True),
     "delivery with a disk": Workload(_messages, members=8, rounds=150, disks=True, counts_deliveries=True),
     "pipelined delivery": Workload(partial(_messages, pipelines=True), members=8, rounds=150, counts_deliveries=True),
