@@ -23,7 +23,7 @@ MARGIN = 2
 
 
 class Replica(Agent):
-    """It has no key: a release is built without optimisation here, and would be busy with encrypting."""
+    """It has no key: a release is only partly optimised here, and older ones would be busy with encrypting."""
 
     def arguments(self) -> list[str]:
         return [f"--bind={self.address}", f"--join={SERVICE}", *self.options]
