@@ -120,21 +120,27 @@ impl Tasks {
         candidates.iter().copied().filter(is_skipped).collect()
     }
 
-    /// Returns the newest task for a failing worker that has paused while `oldest` was waiting.
+    /// Returns the newest task, as a *canary* for a failing worker that has paused while `oldest` was waiting.
     ///
     /// The tasks at the front of the queue may all be invalid, and each of them would cause another pause. A task that
-    /// was submitted after them is a better test of the worker, and its success ends the backoff.
-    pub(crate) fn task_after_pause(
+    /// was submitted after them is a better test of the worker, and its success ends the backoff. The newest tasks may
+    /// be the invalid ones instead, so there is one canary per pause, and `oldest` follows immediately if it fails.
+    /// The worker may also be broken, so a canary must have an attempt to spare.
+    pub(crate) fn canary(
         &self,
         worker: NodeId,
         skill: &Skill,
-        oldest: &Record,
+        oldest: TaskId,
         filter: impl Fn(&Record) -> bool,
     ) -> Option<TaskId> {
-        let paused_since = self.failing(worker, &oldest.task.skill)?.paused_since(self.now)?;
-        if oldest.submitted > paused_since {
+        let first = self.store.get(oldest)?;
+        let streak = self.failing(worker, &first.task.skill).filter(|streak| streak.canary.is_none())?;
+        if first.submitted > streak.paused_since(self.now)? || self.needs_isolation(oldest) {
             return None;
         }
-        self.newest_eligible_task(worker, skill, oldest.task.priority, filter)
+        let is_suitable = |record: &Record| {
+            record.task.skill == first.task.skill && record.starts < u32::from(record.task.retries) && filter(record)
+        };
+        self.newest_eligible_task(worker, skill, first.task.priority, is_suitable).filter(|newest| *newest != oldest)
     }
 }
