@@ -90,3 +90,9 @@ fn no_crashed_publisher_mtu_or_clock_blocks_the_other_members() {
         seeds.into_iter().filter_map(|seed| check(seed).err().map(|error| format!("seed {seed}: {error}"))).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
+
+/// A member with a key pair leaves and returns with the same generation, and all its gossip about that is dropped.
+#[test]
+fn a_signed_member_returns_after_a_leave_although_its_gossip_looks_replayed() {
+    check(322).unwrap();
+}

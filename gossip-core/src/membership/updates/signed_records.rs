@@ -16,7 +16,7 @@ use crate::error::PacketError;
 use crate::identity::Identity;
 use crate::membership::detection::checks::PendingClaim;
 use crate::membership::table::row::{ME, MemberIndex};
-use crate::membership::{Claim, Membership, Record};
+use crate::membership::{Claim, Membership, Record, Status};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
 use crate::seal::{KeyPair, Proof, Roster, id_of};
@@ -128,7 +128,7 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn handle_unauthenticated(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(_) => {
-                self.request_signature(cx, from);
+                self.request_signed_record(cx, from);
                 // A generation that is not in the table has no pairwise key, so its pings always arrive here.
                 if from.row.is_some_and(|row| cx.table.row(row).member.generation < from.sender.generation) {
                     self.joining.notice(cx.now, &cx.config.membership, from.sender, from.addr);
@@ -151,12 +151,16 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Sends a join request to a member that was removed for lacking a signature, at most once per `join_timeout`. If
-    /// the member has a key pair, the response includes its signature.
-    fn request_signature(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
-        let (Some(signer), Some(row)) = (&self.signing.0, from.row) else { return };
-        let lacks = !signer.has(row) && signer.accepts(from.sender.id) && cx.table.row(row).addr == *from.addr;
-        if lacks && self.handshakes.get(from.addr).is_none() {
+    /// Sends a join request to a member whose record is missing a signature or is outdated, at most once per
+    /// `join_timeout`. If the member has a key pair, the response includes its signed record.
+    fn request_signed_record(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+        let (Some(signer), Some(index)) = (&self.signing.0, from.row) else { return };
+        let row = cx.table.row(index);
+        // A member that has left and restarted with the same generation reuses sequence numbers, so the gossip that
+        // announces its return is dropped as a replay.
+        let has_returned = row.status == Status::Left && row.member == from.sender;
+        let is_needed = (!signer.has(index) || has_returned) && signer.accepts(from.sender.id);
+        if is_needed && row.addr == *from.addr && self.handshakes.get(from.addr).is_none() {
             self.retry_join(cx, from.addr);
         }
     }
