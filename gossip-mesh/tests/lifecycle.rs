@@ -4,7 +4,7 @@ use gossip_mesh::health::Kind;
 use gossip_mesh::node::Keyring;
 use gossip_mesh::testing::Network;
 use gossip_mesh::{Awaited, Mesh, Phase, UnfinishedWork};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{S, sized};
 
@@ -14,7 +14,8 @@ fn problems(mesh: &Mesh) -> Vec<(Kind, bool)> {
 
 #[test]
 fn a_ready_member_has_all_keys_and_names_though_writes_go_on_and_packets_are_lost() {
-    for seed in 1..=sized(2, 4) {
+    let mut waits = Vec::new();
+    for seed in 1..=sized(9, 100) {
         Network::run(seed, async |net| {
             let [a, b] = net.start(["a", "b"]).await?;
             for number in 0..200 {
@@ -33,14 +34,22 @@ fn a_ready_member_has_all_keys_and_names_though_writes_go_on_and_packets_are_los
 
             let newcomers = [net.member("c").start().await?, net.member("d").start().await?];
             assert_eq!(problems(&newcomers[0]), [(Kind::Joining, false)]);
+            let started = Instant::now();
             for newcomer in newcomers.iter().rev() {
-                timeout(10 * S, newcomer.ready()).await??;
+                timeout(30 * S, newcomer.ready()).await??;
                 assert_eq!(newcomer.map::<String>("old/").list()?.len(), 200);
                 assert!(newcomer.members().get("a").is_some() && newcomer.members().get("b").is_some());
             }
+            waits.push(started.elapsed());
             Ok(())
         });
     }
+
+    waits.sort_unstable();
+    assert!(waits[waits.len() / 2] < S, "{waits:?}");
+    // About one seed in fifteen takes over 10 s.
+    let slow = waits.iter().filter(|wait| **wait > 10 * S).count();
+    assert!(slow <= 2 + waits.len() / 10, "{waits:?}");
 }
 
 #[test]
