@@ -45,9 +45,7 @@ impl Workload {
 
         self.net.cluster.lost = |_| false;
         self.net.run(60);
-        let before = self.net.traffic();
-        self.net.run(20);
-        let rate = (self.net.traffic() - before) / 20;
+        let rate = self.median_traffic();
         let peak = self.net.meter().peak;
         let Self { net, memory, published, .. } = &self;
         let subject = net.node(SUBJECT);
@@ -69,6 +67,20 @@ impl Workload {
             assert_eq!(net.node(at).members().live(), net.cluster.nodes.len(), "seed {seed}: members at {at}");
         }
         peak
+    }
+
+    /// Returns the subject's bytes per second, as the median of several periods. A full node retries the keys that it
+    /// has rejected in bursts, with an exponential backoff, so a single period says little.
+    fn median_traffic(&mut self) -> usize {
+        const PERIOD_SECONDS: usize = 20;
+        let mut rates = Vec::new();
+        for _ in 0..crate::size(1, 15) {
+            let before = self.net.traffic();
+            self.net.run(PERIOD_SECONDS);
+            rates.push((self.net.traffic() - before) / PERIOD_SECONDS);
+        }
+        rates.sort_unstable();
+        rates[rates.len() / 2]
     }
 
     #[cfg(feature = "sealed")]
