@@ -13,7 +13,10 @@ fn socket() -> UdpSocket {
 }
 
 fn options() -> Options {
-    Options::new(Identity::new(NodeId::from_name("a"), 1), Config::lan())
+    let mut config = Config::lan();
+    // Another test may be using the TCP port with the socket's number.
+    config.transport.stream = None;
+    Options::new(Identity::new(NodeId::from_name("a"), 1), config)
 }
 
 /// Sends bursts of each length, and waits until the node has read each. `shared` is the node's own socket.
