@@ -115,21 +115,57 @@ fn a_seed_node_that_has_left_is_retried_if_it_crashes_while_rejoining() {
     cluster.until(30, "it rejoins", |cluster| live(cluster) == [2; 2]);
 }
 
+/// Like [`start_as`], for a node with the key pair of member `of`.
+#[cfg(feature = "identities")]
+fn start_signed(cluster: &mut Cluster, of: u64, at: u64, generation: u64, contact: Option<u64>) {
+    let key = gossip_core::KeyPair::new(&[of as u8; 32]);
+    let seed = [at as u8 + cluster.now.as_micros().min(100) as u8; 32];
+    let mut node = Node::new(Identity::new(key.id(), generation), at, Config::lan(), seed, cluster.now).unwrap();
+    node.set_keyring(cluster.now, keyring());
+    node.set_key_pair(cluster.now, key, gossip_core::Roster::default()).unwrap();
+    if let Some(contact) = contact {
+        node.join(cluster.now, contact).unwrap();
+    }
+    cluster.nodes.insert(at, node);
+}
+
+#[cfg(feature = "identities")]
+#[test]
+fn replayed_pings_of_a_signed_member_that_has_left_revive_no_member_and_merge_no_cluster() {
+    let mut lab = Cluster::lab_of(Vec::new());
+    for at in 1..=3 {
+        start_signed(&mut lab, at, at, FIRST_GENERATION, (at > 1).then_some(1));
+    }
+    lab.run(8);
+
+    // Unanswered pings switch to the cluster key, which has no replay protection.
+    lab.heard.clear();
+    lab.cut = |_, to| to == 3;
+    lab.run(3);
+    lab.cut = |_, _| false;
+    let recorded: Vec<_> = lab.heard.drain(..).filter(|(from, ..)| *from == 3).collect();
+    lab.run(10);
+    lab.with(3, Node::leave);
+    lab.run(5);
+
+    // Another cluster with the same keyring takes over the address.
+    start_signed(&mut lab, 8, 3, FIRST_GENERATION, None);
+    start_signed(&mut lab, 9, 9, FIRST_GENERATION, Some(3));
+    for _ in 0..30 {
+        for (from, to, packet) in &recorded {
+            _ = lab.forge(*from, *to, packet);
+            lab.settle();
+        }
+        lab.run(1);
+        assert_eq!(live(&lab), [2; 4]);
+    }
+}
+
 #[cfg(feature = "identities")]
 #[test]
 fn a_member_with_a_key_pair_rejoins_after_a_leave() {
-    use gossip_core::{KeyPair, Roster};
-
     let start = |cluster: &mut Cluster, at: u64, generation: u64| {
-        let key = KeyPair::new(&[at as u8; 32]);
-        let seed = [at as u8 + cluster.now.as_micros().min(100) as u8; 32];
-        let mut node = Node::new(Identity::new(key.id(), generation), at, Config::lan(), seed, cluster.now).unwrap();
-        node.set_keyring(cluster.now, keyring());
-        node.set_key_pair(cluster.now, key, Roster::default()).unwrap();
-        if at > 1 {
-            node.join(cluster.now, 1).unwrap();
-        }
-        cluster.nodes.insert(at, node);
+        start_signed(cluster, at, at, generation, (at > 1).then_some(1));
     };
     for (at, generation) in [(1, 500), (1, 1000), (2, 500), (2, 1000)] {
         let mut cluster = Cluster::empty();
