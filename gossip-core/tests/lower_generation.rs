@@ -151,14 +151,7 @@ fn replayed_pings_of_a_signed_member_that_has_left_revive_no_member_and_merge_no
     // Another cluster with the same keyring takes over the address.
     start_signed(&mut lab, 8, 3, FIRST_GENERATION, None);
     start_signed(&mut lab, 9, 9, FIRST_GENERATION, Some(3));
-    for _ in 0..30 {
-        for (from, to, packet) in &recorded {
-            _ = lab.forge(*from, *to, packet);
-            lab.settle();
-        }
-        lab.run(1);
-        assert_eq!(live(&lab), [2; 4]);
-    }
+    assert_replays_keep_clusters_apart(&mut lab, &recorded);
 }
 
 #[cfg(feature = "identities")]
@@ -201,13 +194,18 @@ fn assert_replays_are_harmless(generation: u64) {
     // Another cluster with the same keyring takes over the address.
     start_as(&mut lab, 8, 1, FIRST_GENERATION, None);
     start_as(&mut lab, 9, 9, FIRST_GENERATION, Some(1));
+    assert_replays_keep_clusters_apart(&mut lab, &recorded);
+    assert_eq!([2, 3].map(|at| lab.status(1, at)), [Some(Status::Left); 2]);
+}
+
+/// Replays packets for 30 s, and checks that both clusters keep their two live members.
+fn assert_replays_keep_clusters_apart(lab: &mut Cluster, recorded: &[(u64, u64, Vec<u8>)]) {
     for _ in 0..30 {
-        for (from, to, packet) in &recorded {
+        for (from, to, packet) in recorded {
             _ = lab.forge(*from, *to, packet);
             lab.settle();
         }
         lab.run(1);
-        assert_eq!(live(&lab), [2; 4]);
+        assert_eq!(live(lab), [2; 4]);
     }
-    assert_eq!([2, 3].map(|at| lab.status(1, at)), [Some(Status::Left); 2]);
 }
