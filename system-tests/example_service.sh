@@ -114,7 +114,7 @@ beside_itself() {
 
 minimal() {
     local crates
-    project minimal 'version = "0.1"'
+    project minimal 'version = "0.2"'
     printf 'fn main() { drop(gossip_mesh::Mesh::builder("a").start()) }\n' > src/main.rs
     crates=$(cargo tree -q -e normal,build --prefix none | sed '1d; s/ (\*)$//' | sort -u | wc -l)
     printf 'gossip-mesh without layers: %d crates\n' "$crates"
@@ -133,18 +133,18 @@ for variant in "$@"; do
             beside_an_agent
             ;;
         packages)
-            build '' packages 'version = "0.1", features = ["full"]' "$tokio"
+            build '' packages 'version = "0.2", features = ["full"]' "$tokio"
             beside_an_agent
             ;;
         smol)
             build 's/^use tokio::main/use async_std::main/' smol \
-                'version = "0.1", default-features = false, features = ["full", "smol"]' \
+                'version = "0.2", default-features = false, features = ["full", "smol"]' \
                 'async-std = { version = "1", features = ["attributes"] }'
             beside_an_agent
             ;;
         libp2p)
             build 's/BoxError, Mesh}/BoxError, libp2p::{Mesh, OverLibp2p as _}}/' libp2p \
-                'version = "0.1", features = ["full", "libp2p"]' "$tokio"
+                'version = "0.2", features = ["full", "libp2p"]' "$tokio"
             beside_itself
             ;;
         *) printf 'error: there is no variant %q\n' "$variant" >&2 && exit 2 ;;
