@@ -2,6 +2,8 @@
 
 #![cfg(unix)]
 
+#[path = "../../crates/sim/tests/seeds.rs"]
+mod seeds;
 mod support;
 
 mod access;

@@ -30,6 +30,7 @@ mod nodes_live_through_the_scenario;
 mod payloads_use_the_stream_lane;
 mod random_restarts;
 mod random_tasks;
+mod seeds;
 mod shared_send_limit;
 mod slow_uplinks_keep_members_alive;
 mod thin_links;
