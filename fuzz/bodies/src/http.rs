@@ -50,7 +50,7 @@ const CHECKS: [fn(&[u8]); 85] = [
     check::<api::SetAgreed>,
     check::<api::DeleteAgreed>,
     check::<api::ListAgreed>,
-    check::<api::WatchEventsWith>,
+    check::<api::WatchEvents>,
     check::<api::ListTasks>,
     check::<api::SubmitTask>,
     check::<api::SubmitTasks>,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gossip_api::current::{self as api, ImportKeysWith, ImportOutcome, Imported, ListKeys, Typed, Value, ValueType};
+use gossip_api::current::{self as api, ImportKeys, ImportOutcome, Imported, ListKeys, Typed, Value, ValueType};
 use serde_json::json;
 
 use super::http::Client;
@@ -72,8 +72,8 @@ fn unquote(Parsed { entries, quoted }: &mut Parsed, args: &ImportArgs) -> Option
 }
 
 /// Divides the entries among requests by the length of their JSON.
-fn requests(entries: Vec<Entry>, own: bool, expires_ms: Option<u64>) -> Vec<ImportKeysWith> {
-    let empty = || filled!(ImportKeysWith { own, expires_ms });
+fn requests(entries: Vec<Entry>, own: bool, expires_ms: Option<u64>) -> Vec<ImportKeys> {
+    let empty = || filled!(ImportKeys { own, expires_ms });
     let (mut requests, mut last, mut len) = (Vec::new(), empty(), 0);
     let mut json = Vec::new();
     for entry in entries {

@@ -62,7 +62,7 @@ impl Proposals {
             sleep(FOUNDING_CHECK).await;
         }
         let me = client.call(&GetInfo).await?.typed.name;
-        let mut changes = match client.stream(&WatchEvents { kind: vec![EventKind::Decision], history: false }).await {
+        let mut changes = match client.stream(&filled!(WatchEvents { kind: vec![EventKind::Decision] })).await {
             // An agent that refuses waits is polled.
             Err(failure) if failure.code == Code::Busy => return self.look(&me).await,
             changes => changes?,

@@ -11,11 +11,14 @@ parameters! {
     ///
     /// The first line is the event `start`. All later events follow. If a reader is too slow, the event `lagged` has the
     /// number of missed events.
+    #[non_exhaustive]
     pub struct WatchEvents {
         /// Only events of this kind. Repeatable: any may match. `start` and `lagged` are always sent.
         pub kind: Vec<EventKind>,
         /// Include recent past messages, oldest first.
         pub history: bool,
+        /// Only messages of this topic. Repeatable: any may match. Other kinds of events, such as `gap`, are not affected.
+        pub topic: Vec<String>,
     }
 }
 

@@ -145,6 +145,7 @@ bodies! {
     /// Write multiple keys; the limit is 1 MiB on a TCP port and 80 MiB on the socket.
     ///
     /// If any key cannot be written, none is.
+    #[non_exhaustive]
     pub struct ImportKeys {
         /// Keys, each with the text or the typed values that replace everything in it. A key is shared, or @NAME/KEY for
         /// an own key. Own keys of other members are left out.
@@ -155,6 +156,11 @@ bodies! {
         /// Write nothing, but check that all entries could be written after this many other new keys. Clients check all
         /// parts of a large import before they write the first one.
         pub check: Option<usize>,
+        /// Time in milliseconds after which the keys are removed everywhere, unless they are written again. With
+        /// `"run"`, an own key is removed when this run of the agent ends.
+        #[serde(default, serialize_with = "lifetime::write_request", deserialize_with = "lifetime::read_request")]
+        #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_run))]
+        pub expires_ms: Option<u64>,
     }
 
     /// Compare the keys of this agent with those of another member, and exchange missing writes.

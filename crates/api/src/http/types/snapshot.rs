@@ -1,10 +1,14 @@
 //! Backups.
 
-plain! {
+parameters! {
     /// Save the shared keys, the agreed keys and the highest fencing token. The response is a snapshot file.
     ///
     /// If no majority of the committee is available, the response has the header `gossip-unconfirmed`.
-    pub struct SaveSnapshot;
+    #[non_exhaustive]
+    pub struct SaveSnapshot {
+        /// Save even if this agent has refused keys because of a limit. The response then has the header `gossip-partial`.
+        pub force: bool,
+    }
 }
 
 /// The header of a snapshot whose agreed keys no majority has confirmed.

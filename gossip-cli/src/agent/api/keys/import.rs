@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use gossip_api::current::{ImportKeysWith, ImportOutcome, Imported, THIS_RUN_MS};
+use gossip_api::current::{ImportKeys, ImportOutcome, Imported, THIS_RUN_MS};
 use gossip_core::kv::{KvError, KvMut, Scope, StoredKey, Version, WriteOptions};
 use gossip_core::{Instant, Node};
 use gossip_mesh::keys::{Written, is_hidden};
@@ -39,8 +39,8 @@ struct Sorted {
 }
 
 /// Writes many keys. Every error that can be found beforehand is reported before the first write.
-pub(crate) async fn import(state: &State, request: ImportKeysWith) -> Result<ImportOutcome, ApiError> {
-    let ImportKeysWith { entries, own, check: before, expires_ms, .. } = request;
+pub(crate) async fn import(state: &State, request: ImportKeys) -> Result<ImportOutcome, ApiError> {
+    let ImportKeys { entries, own, check: before, expires_ms, .. } = request;
     let nothing = |error: ApiError| error.prefixed("nothing was imported: ");
     let count = entries.len();
     let Sorted { entries, left_out, why } =
