@@ -8,10 +8,6 @@ use gossip_core::broadcast::BroadcastError;
 use gossip_core::kv::KvError;
 use gossip_member::ProfileError;
 
-/// Released Python clients look for this phrase in an error message to detect that their agent is shutting down. Do not
-/// reword it.
-const LEFT_OR_STOPPED: &str = "has left or was stopped";
-
 /// The result of a call to this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -141,7 +137,7 @@ impl Error {
     }
 
     pub(crate) fn stopped() -> Self {
-        Self::new(ErrorKind::Stopped, format!("the member {LEFT_OR_STOPPED}"))
+        Self::new(ErrorKind::Stopped, "the member has left or was stopped")
     }
 
     /// The error of a call that was under way when the member stopped.
@@ -210,15 +206,5 @@ impl fmt::Debug for Error {
 impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         Some(&**self.source.0.as_ref()?)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn stopped_error_has_the_phrase_that_python_matches() {
-        assert!(Error::stopped().message.contains("has left or was stopped"));
     }
 }

@@ -78,11 +78,23 @@ pub enum Kind {
     NotReady,
     /// The agent is leaving the cluster, and has changed nothing.
     Leaving,
+    /// The agent's member has stopped.
+    Stopped,
+    /// The task has ended, but its result was evicted.
+    ResultGone,
+    /// Another client is reading the inbox.
+    InboxInUse,
+    /// The access list is not based on the agent's current one.
+    OutdatedAccessList,
+    /// Another program has the port that the agent needs.
+    AddressInUse,
+    /// The agent's version is too old for this client.
+    OldAgent,
 }
 
 impl Kind {
     /// The kinds without a field.
-    const PLAIN: [Self; 15] = [
+    const PLAIN: [Self; 21] = [
         Self::Failed,
         Self::Invalid,
         Self::NoAgent,
@@ -98,6 +110,12 @@ impl Kind {
         Self::OwnAddress,
         Self::NotReady,
         Self::Leaving,
+        Self::Stopped,
+        Self::ResultGone,
+        Self::InboxInUse,
+        Self::OutdatedAccessList,
+        Self::AddressInUse,
+        Self::OldAgent,
     ];
 
     /// The kind of a failure of which only the exit code is known.
@@ -140,6 +158,12 @@ impl Kind {
             Self::OwnAddress => "own_address",
             Self::NotReady => "not_ready",
             Self::Leaving => "leaving",
+            Self::Stopped => "stopped",
+            Self::ResultGone => "result_gone",
+            Self::InboxInUse => "inbox_in_use",
+            Self::OutdatedAccessList => "outdated_access_list",
+            Self::AddressInUse => "address_in_use",
+            Self::OldAgent => "old_agent",
         }
     }
 }

@@ -15,8 +15,7 @@ use serde_json::{Number, Value};
 /// Above 2^53 a floating-point number cannot hold every whole number.
 pub(super) const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
 
-/// The start of the error for an unknown query parameter. Do not reword it: released Python clients match the whole
-/// message, ``unknown parameter `NAME` ``, to detect an agent that is too old for an optional parameter.
+/// The start of the error for an unknown query parameter.
 const UNKNOWN_PARAMETER: &str = "unknown parameter";
 
 /// An answer, or a line of one, that is JSON.
@@ -89,7 +88,7 @@ pub(super) trait Input: Sized {
     }
 }
 
-/// Writes an object without its unset fields, which an older agent may not know.
+/// Writes an object without its unset fields, which an agent of another version may not know.
 /// The fields stay text, because a tree of values would triple the time of a large import.
 pub(super) fn without_nulls(body: String) -> String {
     let Ok(mut fields) = serde_json::from_str::<BTreeMap<&str, &RawValue>>(&body) else { return body };

@@ -1,11 +1,11 @@
-//! The JSON form of a key's TTL. Released structs have only `expires_ms`, so a sentinel value marks ephemeral keys.
+//! The JSON form of a key's TTL. A sentinel value of `expires_ms` marks ephemeral keys.
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 /// The value of `expires_ms` for an own key that ends with the run of its agent. In JSON a request has `"run"` instead,
-/// which agents up to 0.1.4 refuse. An answer has `"ends_with_run": true`.
+/// and an answer has `"ends_with_run": true`.
 pub const THIS_RUN_MS: u64 = 1 << 47;
 
 const RUN: &str = "run";
