@@ -13,7 +13,6 @@ const OUTAGE_SYMPTOMS: &[Kind] = &[
     Kind::Lagging,
     Kind::OthersLagging,
     Kind::Coverage,
-    Kind::Retirement,
     Kind::CommitteeReadOnly,
     Kind::CommitteeStalled,
     Kind::CommitteeSeats,
