@@ -1,6 +1,6 @@
 //! Memory accounting for task inputs and results.
 
-/// The size in bytes above which an input or result counts as large. It is the maximum size in versions up to 0.1.1.
+/// The size in bytes above which an input or result counts as large.
 pub const LARGE: usize = 60_000;
 /// Large data counts this many times, because it is copied on its way to the disk and to clients.
 pub(crate) const LARGE_DATA_FACTOR: usize = 3;

@@ -31,7 +31,7 @@ impl TasksTable {
     pub(super) fn read(value: Value) -> Result<Self, Refusal> {
         let has_max_delayed = value.get("max_delayed").is_some();
         let mut read: Self = table::read("tasks", value)?;
-        // Up to version 0.1.3, a high `max_tasks` was the way to allow many delayed tasks.
+        // Unless it is set, the limit on delayed tasks rises with `max_tasks`.
         if !has_max_delayed {
             read.max_delayed = read.max_delayed.max(read.max_tasks);
         }

@@ -8,7 +8,7 @@ use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer, Serializer};
 
 const UNITS: [(&str, u64); 5] = [("us", 1), ("ms", 1_000), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000)];
-/// Days are parsed but never written, because versions up to 0.1.3 cannot parse them.
+/// Days are parsed but never written.
 const DAY: (&str, u64) = ("d", 86_400_000_000);
 
 pub(super) fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {

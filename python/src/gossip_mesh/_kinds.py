@@ -255,7 +255,7 @@ def _read_union(kind: object, choices: list[Reader], node: Any) -> Any:
         # Prefer a candidate that serialises to the received form, then one that loses no fields.
         same = [it for it in fitting if _is_written_as(it.value, node)]
         fitting = same or [it for it in fitting if not it.losses] or fitting
-        # Programs for 0.1.4 rely on this last resort.
+        # As a last resort, skip a class if the lost fields belong to one of its subclasses.
         fitting = [it for it in fitting if not (it.losses and fits_subclass(type(it.value), _plain(node)))] or fitting
     chosen = fitting[0]
     if any(it.value != chosen.value for it in fitting[1:]):

@@ -148,7 +148,7 @@ class Signature:
     def read(self, data: bytes) -> tuple[tuple[Any, ...], Json]:
         """Returns the arguments in the input of a task."""
         if data.startswith(_ARGUMENTS) and _is_call(node := parse(data)):
-            # Programs for 0.1.2 pass several arguments to `run` in this form, which now travels as one argument.
+            # A caller may write this form by hand and pass it to `run`, which wraps it as one argument.
             if len(node["$args"]) == 1 and _is_call(node["$args"][0]) and not self._likely_takes_one():
                 node = node["$args"][0]
             return self._read_several(node["$args"], node["$kwargs"])

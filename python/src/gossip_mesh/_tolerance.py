@@ -1,6 +1,6 @@
 """Lets a value pass whose plain annotation is too narrow, such as 2.5 in a `list[int]`.
 
-Version 0.1.2 checked only the outer type of a single argument or a result. Its programs rely on that.
+Only the outer type of a single argument or a result must fit. Other mismatches cause a warning.
 """
 
 import contextlib

@@ -1,8 +1,7 @@
 //! Disaster recovery: starts a new committee from a saved state machine, replacing the cluster's previous committee.
 //!
 //! The new committee's heights start far above all earlier ones. Its fencing tokens are therefore higher, and the
-//! height that it publishes tells every former seat that its own committee was replaced. Neither needs a new field, so
-//! versions up to 0.1.2 can follow it.
+//! height that it publishes tells every former seat that its own committee was replaced.
 
 use std::time::Duration;
 

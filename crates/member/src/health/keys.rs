@@ -15,8 +15,8 @@ const KEYS_PER_DELETED_COUNTER: usize = 4;
 const RAISE_MEMORY: &str = "delete keys, or raise extra.memory on this member";
 const RAISE_MAX_ENTRIES: &str = "delete keys, or raise kv.max_entries in the configuration of every member";
 const FREE_COUNTERS: &str = "deleted counters take up space until their writers have confirmed the deletion: start \
-                             any writers that are down or run `gossip force-leave NAME`, and upgrade any that run \
-                             version 0.1.4 or older; counters with forgotten or retired writers are kept for 30 days";
+                             any writers that are down or run `gossip force-leave NAME`; counters with forgotten or \
+                             retired writers are kept for 30 days";
 
 /// Returns the number of keys that count towards `kv.max_entries`.
 fn used_keys<P: Peer>(node: &Node<P>) -> usize {

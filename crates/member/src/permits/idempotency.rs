@@ -1,9 +1,8 @@
 //! Deduplicates at-most-once tasks across the cluster: among tasks with the same idempotency key, skill and needs
 //! (worker requirements), only one may start.
 //!
-//! Version 0.1.4 ignores the needs and only knows the *skill entry*, a key in the committee's store that is derived
-//! from the idempotency key and the skill. The first task always acquires that entry, so members on 0.1.4 do not start
-//! duplicates. An entry written by 0.1.4 blocks all other tasks, because its holder's needs are unknown.
+//! The first task always acquires the *skill entry*, a key in the committee's store that is derived from the idempotency
+//! key and the skill. A stored entry that does not say whether its holder has needs blocks all other tasks.
 //!
 //! Otherwise the *needs entry*, whose name also hashes the needs, decides. Tasks without needs skip that second write,
 //! unless a task with needs holds the skill entry.
@@ -15,8 +14,7 @@ use gossip_tasks::TaskId;
 use super::Cx;
 use super::stored::{self, Timestamped};
 
-/// Separates a holder that has needs from the timestamp. Version 0.1.4 writes only the slash, and parses the rest as
-/// part of the timestamp.
+/// Separates a holder that has needs from the timestamp. Stored entries may have only the slash.
 const WITH_NEEDS: &str = "/+";
 /// The separator for a holder without needs.
 const WITHOUT_NEEDS: &str = "/00";

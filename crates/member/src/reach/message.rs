@@ -70,8 +70,7 @@ pub(super) struct Link {
     pub(super) heard: bool,
     /// The member considers the other one down, so it could not send a token.
     pub(super) down: bool,
-    /// The entry describes a relay, and its id was built by [`route`]. Older versions treat it as a link with no
-    /// information.
+    /// The entry describes a relay, and its id was built by [`route`].
     pub(super) is_route: bool,
 }
 

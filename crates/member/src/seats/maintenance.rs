@@ -60,7 +60,7 @@ fn absent_seats<P: Peer>(cx: &Cx<'_, P>) -> Vec<NodeId> {
 
 fn is_responsible<P: Peer>(cx: &Cx<'_, P>) -> bool {
     let members = cx.node.members();
-    // Older versions do not advertise whether they have a disk, and never return a seat to its member.
+    // A member is trusted with the seats only once it has advertised whether it has a disk.
     let is_able = |id: &NodeId| {
         let placement = members.get(*id).filter(|it| it.status.is_live()).map(|it| Placement::of(&it));
         placement.is_some_and(|placement| (placement.has_disk.is_some() || *id == cx.me()) && !placement.is_draining)

@@ -232,8 +232,8 @@ impl<'a, P: Peer> Plan<'a, P> {
                 _ => Eligibility::Replaceable,
             };
         }
-        // A member never learns of members that left before it joined, and seats running older versions do not replace
-        // them in time.
+        // A member never learns of members that left before it joined, and the other seats may not replace them in
+        // time.
         if member.is_none() && !is_named && (!is_awaited || self.has_released_seat()) {
             return Eligibility::Replaceable;
         }

@@ -38,8 +38,7 @@ impl Tombstone {
 
     /// Encodes the tombstone as three ids: a header with the retention time, the first task and the last.
     ///
-    /// The ids are sent and stored in lists of tasks that the sender does not have, so older versions read them
-    /// harmlessly.
+    /// The ids are sent and stored in lists of tasks that the sender does not have.
     pub(crate) fn to_ids(&self) -> [TaskId; 3] {
         let numbers = [HEADER_BASE + self.retention_left.as_secs(), *self.numbers.start(), *self.numbers.end()];
         numbers.map(|number| TaskId { origin: self.origin, number })

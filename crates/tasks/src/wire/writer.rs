@@ -168,8 +168,7 @@ impl Writer {
         }
     }
 
-    /// Writes a receipt followed by its removal. Older versions read a receipt as a record with an empty result, and
-    /// the removal makes them drop it again.
+    /// Writes a receipt followed by its removal. The stored format requires the pair.
     pub(crate) fn saved_receipt(&mut self, id: TaskId, receipt: &Record) {
         self.saved(id, Some(receipt));
         self.saved(id, None);

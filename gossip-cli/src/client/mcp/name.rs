@@ -32,8 +32,8 @@ pub(super) struct Name {
 }
 
 impl Name {
-    /// Returns `None` if the arguments have no name. The locks are files beside `socket`, where sessions up
-    /// to 0.1.6 look for them, and in a folder that does not depend on the client's environment.
+    /// Returns `None` if the arguments have no name. The locks are files beside `socket`, and in a
+    /// folder that does not depend on the client's environment.
     pub(super) async fn claim(args: &McpArgs, socket: &Path) -> Result<Option<Self>, Failure> {
         let Some(wanted) = &args.name else { return Ok(None) };
         let cluster = cluster_of(args);

@@ -1,4 +1,4 @@
-//! Per-neighbour state and packets for confirming and streaming large payloads. Older versions support neither.
+//! Per-neighbour state and packets for confirming and streaming large payloads.
 
 use alloc::vec::Vec;
 use core::time::Duration;

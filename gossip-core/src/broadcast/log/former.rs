@@ -53,7 +53,7 @@ impl Log {
         latest.former = core::mem::take(&mut replaced.former);
         latest.first_open_generation = replaced.first_open_generation;
 
-        // Versions up to 0.1.2 reject messages from former generations, so fingerprints must exclude them.
+        // The protocol excludes messages from former generations from fingerprints.
         let identity = Identity::new(of.id, replaced.generation);
         let held_numbers = (replaced.first_held..=u64::MAX).take(2 * replaced.held);
         self.history.exclude_from_fingerprint(held_numbers.map(|number| MessageId::new(identity, number)));

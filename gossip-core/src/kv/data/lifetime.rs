@@ -1,8 +1,7 @@
 //! Interprets the expiry time of a key in the key-value store.
 //!
-//! Two TTLs of thousands of years are reserved as markers, one for ephemeral keys and one for deletions. They are used
-//! instead of a new field for compatibility: members of version 0.1.4 or older would drop an unknown field, but they
-//! count down, persist and forward these TTLs like any other.
+//! Two TTLs of thousands of years are reserved as markers, one for ephemeral keys and one for deletions. Members
+//! persist and forward these TTLs like any other.
 
 use core::time::Duration;
 
