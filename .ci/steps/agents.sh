@@ -55,7 +55,7 @@ clients_pythons() {
         need $python "uv, pyenv and conda-forge have it"
         python_environment "$target/$python" $python django gevent pydantic
         basename -a python/tests/test_*.py | GOSSIP_BIN=$(realpath "$gossip") PYTHONPATH=$PWD/python/src \
-            GOSSIP_SEEDS=200 xargs -P 4 -n 1 "$target/$python/bin/python" -B -m unittest discover -q -s python -p
+            GOSSIP_SEEDS=1..200 xargs -P 4 -n 1 "$target/$python/bin/python" -B -m unittest discover -q -s python -p
     done
 }
 
@@ -111,11 +111,11 @@ busy_mac() {
 }
 
 crashes_kills() {
-    GOSSIP_SEED=$seed GOSSIP_KILLS=$(size 30 200) tests --test cli durability::acknowledged_writes_survive -- --nocapture
+    GOSSIP_SEEDS=$seed GOSSIP_KILLS=$(size 30 200) tests --test cli durability::acknowledged_writes_survive -- --nocapture
 }
 
 crashes_workers() {
-    GOSSIP_SEED=$seed GOSSIP_TASKS=$(size 40 200) tests --test cli processes::chaos -- --nocapture
+    GOSSIP_SEEDS=$seed GOSSIP_TASKS=$(size 40 200) tests --test cli processes::chaos -- --nocapture
 }
 
 crashes_damage() {

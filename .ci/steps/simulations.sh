@@ -7,10 +7,13 @@ tests_full() {
 
 # Includes the ignored tests, except those that belong to other steps, need the machine to themselves, or write a fixture.
 tests_long() {
-    # Each seed of the 200 members behind NAT takes 100 s.
-    GOSSIP_SEEDS=$(size 1 10) GOSSIP_LONG=1 tests --no-fail-fast --tests -- --include-ignored \
+    local behind_nat=a_cluster_with_four_fifths_behind_strict_nats
+    export GOSSIP_LONG=1
+    tests --no-fail-fast --tests -- --include-ignored --skip=$behind_nat \
         --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print,budget::a_hundred_members} \
         --skip={size::a_member_among,mixed_versions::,upgrade::write,month::,turnover_stays_flat::a_job,members_in_random_swarms}
+    # Each seed of its 200 members takes 100 s.
+    GOSSIP_SEEDS=1..$(size 1 10) tests --test sim $behind_nat
 }
 
 # 1 000 members need at most 1 GiB (and 30 s, in timed runs), and the same seed gives the same bytes.
@@ -86,32 +89,31 @@ random_tasks() {
 random_histories() {
     local count range
     count=$(size 2000 20000)
-    range=$((seed * count))..$(((seed + 1) * count))
-    printf 'GOSSIP_HISTORIES=%s GOSSIP_TASK_HISTORIES=%s\n' "$range" "$range"
-    GOSSIP_HISTORIES=$range GOSSIP_TASK_HISTORIES=$range tests --test sim -- \
-        histories:: random_tasks::tasks_without_retries --skip for_a_month --nocapture
+    range=$((seed * count))..$(((seed + 1) * count - 1))
+    printf 'GOSSIP_SEEDS=%s\n' "$range"
+    GOSSIP_SEEDS=$range tests --test sim -- histories:: random_tasks::tasks_without_retries --skip for_a_month --nocapture
 }
 
 # Real libp2p swarms. Their timers cannot run in virtual time, so this part must not run at a low priority.
 random_swarms() {
-    GOSSIP_SWARM_SEEDS=$(seeds 60 300) tests --test adapter random::members_in_random_swarms -- --ignored --nocapture
+    GOSSIP_SEEDS=$(seeds 60 300) tests --test adapter random::members_in_random_swarms -- --ignored --nocapture
 }
 
 layers_committees() {
-    COMMITTEE_SEEDS=$(seeds 10 1000) GOSSIP_LONG=1 tests --test committee -- faults:: client::size --nocapture
+    GOSSIP_SEEDS=$(seeds 10 1000) GOSSIP_LONG=1 tests --test committee -- faults:: client::size --nocapture
 }
 
 layers_liars() {
-    COMMITTEE_SEEDS=$(seeds 5 200) tests --lib voter::byzantine::
+    GOSSIP_SEEDS=$(seeds 5 200) tests --lib voter::byzantine::
 }
 
 layers_trust() {
     local one=$((seed % 10 + 1))
-    TRUST_SEEDS=${TRUST_SEEDS:-$(size $one..$one 1..10)} GOSSIP_LONG=1 tests --test sim trust::figures:: -- --nocapture
+    GOSSIP_SEEDS=${GOSSIP_SEEDS:-$(size $one 1..10)} GOSSIP_LONG=1 tests --test sim trust::figures:: -- --nocapture
 }
 
 layers_tasks() {
-    SEEDS=$(size 1 10) tests --test tasks table:: -- --ignored --nocapture
+    GOSSIP_SEEDS=1..$(size 1 10) tests --test tasks table:: -- --ignored --nocapture
 }
 
 layers_aggregates() {

@@ -1,8 +1,7 @@
 //! Acknowledged writes survive however the process terminates, and an agent copes with a full disk.
 //!
-//! `GOSSIP_KILLS=200 cargo test -p gossip-cli --test cli durability` runs the long form of the kill test. It prints its
-//! seed, and `GOSSIP_SEED` repeats it. `GOSSIP_WRITES=20000` measures answered writes for longer. Both need `--
-//! --nocapture`.
+//! `GOSSIP_KILLS=200 cargo t cli durability` runs the long form of the kill test. It prints its seed, and
+//! `GOSSIP_SEEDS` repeats it. `GOSSIP_WRITES=20000` measures answered writes for longer. Both need `-- --nocapture`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
@@ -14,6 +13,7 @@ use std::time::{Duration, Instant};
 use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
 
+use crate::seeds::seeds;
 use crate::sized;
 use crate::support::client::{Client, request};
 use crate::support::{Agent, Site, number};
@@ -186,15 +186,21 @@ fn kill_while_it_starts(site: &Site, looks: u64) {
 #[test]
 fn acknowledged_writes_survive_a_kill_at_any_point() {
     let kills = number("GOSSIP_KILLS", sized(5, 10));
-    let seed = number("GOSSIP_SEED", u64::from(std::process::id()) ^ 0x5eed);
-    println!("{kills} kills, GOSSIP_SEED={seed}");
+    let random_seed = u64::from(std::process::id()) ^ 0x5eed;
+    for seed in seeds(random_seed..=random_seed) {
+        check_writes_after_kills(seed, kills);
+    }
+}
+
+fn check_writes_after_kills(seed: u64, kills: u64) {
+    println!("{kills} kills, GOSSIP_SEEDS={seed}");
     let site = Site::new();
     let socket = site.path("a.sock");
     let mut choices = Choices(seed);
     let mut known: Vec<Known> = (0..WRITERS).map(|_| Known::default()).collect();
     let (mut generation, mut total) = (0, 0);
     for kill in 0..kills {
-        let context = format!("GOSSIP_SEED={seed}, after kill {kill}");
+        let context = format!("GOSSIP_SEEDS={seed}, after kill {kill}");
         if choices.below(5) == 0 {
             kill_while_it_starts(&site, choices.below(4000));
         }
@@ -217,7 +223,7 @@ fn acknowledged_writes_survive_a_kill_at_any_point() {
     let agent = start(&site);
     assert!(agent.generation() > generation);
     let found = held(&socket);
-    known.iter_mut().for_each(|known| known.check(&found, &format!("GOSSIP_SEED={seed}, at the end")));
+    known.iter_mut().for_each(|known| known.check(&found, &format!("GOSSIP_SEEDS={seed}, at the end")));
     println!("{kills} kills, {total} answered writes, {} keys at the end", found.len());
     assert!(total > 0);
 }

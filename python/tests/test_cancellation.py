@@ -1,6 +1,7 @@
 """Reads that are cancelled, timed out or abandoned at random points lose nothing, repeat nothing and hold nothing.
 
-GOSSIP_SEEDS sets the number of seeds. A seed fixes the steps, but not the timing of the agent's responses.
+GOSSIP_SEEDS selects one seed such as 7, or an inclusive range such as 1..200. A seed fixes the steps, but not the
+timing of the agent's responses.
 """
 
 import asyncio
@@ -20,7 +21,16 @@ from .support import LOOPBACK, PATIENCE
 
 T = TypeVar("T")
 
-SEEDS = int(os.environ.get("GOSSIP_SEEDS", "3"))
+
+def parse_seeds(text: str) -> range:
+    first, is_range, last = text.partition("..")
+    seeds = range(int(first), int(last if is_range else first) + 1)
+    if not seeds:
+        raise ValueError(f"GOSSIP_SEEDS is an empty range: {text}")
+    return seeds
+
+
+SEEDS = parse_seeds(os.environ.get("GOSSIP_SEEDS", "0..2"))
 STEPS = 24
 LAST = -1
 
@@ -34,7 +44,7 @@ class AsyncioTest(unittest.TestCase):
         self.inner = self.mesh._inner
 
     def seeds(self) -> Iterator[int]:
-        for seed in range(SEEDS):
+        for seed in SEEDS:
             self.random = Random(seed)
             self.errors: list[BaseException] = []
             self.context = f"seed {seed}"
@@ -156,7 +166,7 @@ class AsyncioTest(unittest.TestCase):
 
         for seed in self.seeds():
             check(seed)
-        self.assertEqual(runs, list(range(SEEDS)))
+        self.assertEqual(runs, list(SEEDS))
 
     def wait_for_result(self, task: Any) -> list[Any]:
         timeout = self.random.choice([None, short_time(self.random)])

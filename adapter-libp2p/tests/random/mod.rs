@@ -4,15 +4,16 @@
 //! the settings, keys and faults, but not the order of events. To run some seeds:
 //!
 //! ```text
-//! GOSSIP_SWARM_SEEDS=7..9 cargo test --workspace --test adapter random:: -- --ignored --nocapture
+//! GOSSIP_SEEDS=7..9 cargo t adapter random:: -- --ignored --nocapture
 //! ```
 
 mod member;
 mod network;
 mod plan;
 mod run;
+#[path = "../../../crates/sim/tests/seeds.rs"]
+mod seeds;
 
-use std::ops::RangeInclusive;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use self::plan::Plan;
 use self::run::Run;
+use self::seeds::seeds;
 
 /// Maximum number of concurrent runs. Each has its own thread, so a busy machine stalls all members of a run together.
 const THREADS: u32 = 100;
@@ -54,7 +56,7 @@ impl Throttle {
 #[test]
 #[ignore = "runs in real time: .ci/full random/swarms"]
 fn members_in_random_swarms_reach_each_other() {
-    let seeds = seeds();
+    let seeds = seeds(1..=THREADS.into());
     let count = seeds.clone().count();
     let seeds = Mutex::new(seeds);
     let next_seed = || seeds.lock().unwrap().next();
@@ -67,12 +69,6 @@ fn members_in_random_swarms_reach_each_other() {
     });
     assert!(failed.is_empty(), "{} of {count} seeds failed: {failed:?}", failed.len());
     println!("{count} seeds passed");
-}
-
-fn seeds() -> RangeInclusive<u64> {
-    let Ok(text) = std::env::var("GOSSIP_SWARM_SEEDS") else { return 1..=THREADS.into() };
-    let (first, last) = text.split_once("..").unwrap_or((&text, &text));
-    first.parse().unwrap()..=last.parse().unwrap()
 }
 
 fn passes(seed: u64, throttle: &Throttle) -> bool {

@@ -1,32 +1,24 @@
 //! Checks with random key-value histories that only a write deletes data, and that the space of deleted keys is
 //! reclaimed.
 //!
-//! `GOSSIP_HISTORIES=7` or `GOSSIP_HISTORIES=0..300` chooses the seeds. One seed prints the history of each finding. Several
-//! seeds print the shortest history of each kind of finding.
+//! `GOSSIP_SEEDS` selects the seeds. One seed prints the history of each finding. Several seeds print the shortest
+//! history of each kind of finding.
 //!
 //! With `GOSSIP_FULL=1`, the anomalies that the manual permits are counted and compared with `counts.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::RangeInclusive;
 
 use gossip_sim::histories::{self, Finding, Hazards, Limit, Service, Violation};
 
+use crate::seeds::seeds;
 use crate::{size, sized};
 
-/// The number of histories behind each count in `counts.md`.
-const COUNTED_SEEDS: u64 = 1000;
-
-fn seeds(default: Range<u64>) -> Range<u64> {
-    let Ok(text) = std::env::var("GOSSIP_HISTORIES") else { return default };
-    let number = |text: &str| text.parse::<u64>().expect("GOSSIP_HISTORIES is a number, or a range such as 0..300");
-    match text.split_once("..") {
-        Some((first, end)) => number(first)..number(end),
-        None => number(&text)..number(&text) + 1,
-    }
-}
+/// The seeds behind each count in `counts.md`.
+const COUNTED_SEEDS: RangeInclusive<u64> = 0..=999;
 
 /// Fails for any finding. Returns the number of keys for which each exemption was used.
-fn check(seeds: Range<u64>, hazards: Hazards) -> BTreeMap<Limit, usize> {
+fn check(seeds: RangeInclusive<u64>, hazards: Hazards) -> BTreeMap<Limit, usize> {
     let mut findings = BTreeMap::<Violation, Vec<(u64, Finding)>>::new();
     let mut exemptions = BTreeMap::new();
     let mut exempt_seeds = BTreeMap::<Limit, BTreeSet<u64>>::new();
@@ -44,11 +36,11 @@ fn check(seeds: Range<u64>, hazards: Hazards) -> BTreeMap<Limit, usize> {
         }
     }
 
-    let printed = if seeds.end == seeds.start + 1 { usize::MAX } else { 1 };
+    let printed = if seeds.start() == seeds.end() { usize::MAX } else { 1 };
     for (violation, found) in &mut findings {
         found.sort_by_key(|(_, finding)| finding.history.len());
         for (seed, finding) in found.iter().take(printed) {
-            println!("GOSSIP_HISTORIES={seed}: {violation:?} in {}\n{}", finding.key, finding.history);
+            println!("GOSSIP_SEEDS={seed}: {violation:?} in {}\n{}", finding.key, finding.history);
         }
     }
     println!("seeds {seeds:?}: {writes} writes, exemptions {exemptions:?}");
@@ -66,9 +58,9 @@ fn check(seeds: Range<u64>, hazards: Hazards) -> BTreeMap<Limit, usize> {
 
 /// Like [`check`], but a full-size run also compares both sides of the TTL trade-off with the published counts.
 fn check_and_count(name: &str, hazards: Hazards) {
-    let seeds = seeds(0..sized(16, COUNTED_SEEDS));
+    let seeds = seeds(sized(0..=15, COUNTED_SEEDS));
     let exemptions = check(seeds.clone(), hazards);
-    if seeds != (0..COUNTED_SEEDS) {
+    if seeds != COUNTED_SEEDS {
         return;
     }
 
@@ -101,12 +93,12 @@ fn ttls_alone_leave_the_right_values() {
 fn limits_and_lost_disks_leave_the_right_values() {
     let mut hazards = Hazards::ALL;
     hazards.ttls = false;
-    check(seeds(0..size(16, 300)), hazards);
+    check(seeds(0..=size(15, 299)), hazards);
 }
 
 #[test]
 fn a_history_without_hazards_needs_no_exemption() {
-    let default = 0..size(16, 300);
+    let default = 0..=size(15, 299);
     let seeds = seeds(default.clone());
     let mut exemptions = check(seeds.clone(), Hazards::NONE);
     // These limits need no hazard, but they are so rare that only other seeds reach them.

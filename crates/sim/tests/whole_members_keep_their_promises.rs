@@ -5,11 +5,9 @@ use std::ops::RangeInclusive;
 use gossip_sim::weather::{Conditions, draw_lasting_members, draw_members, examine};
 use gossip_sim::{Scenario, run};
 
-/// Returns `small` by default, or six seeds at the full size. `MEMBER_SEEDS` overrides both with a range such as `1..200`.
+/// Returns `small` by default, or six seeds at the full size. `GOSSIP_SEEDS` overrides both.
 fn seeds(small: RangeInclusive<u64>) -> RangeInclusive<u64> {
-    let Ok(chosen) = std::env::var("MEMBER_SEEDS") else { return crate::sized(small, 1..=6) };
-    let (first, last) = chosen.split_once("..").expect("MEMBER_SEEDS is a range");
-    first.parse().unwrap()..=last.parse().unwrap()
+    crate::seeds::seeds(crate::sized(small, 1..=6))
 }
 
 #[test]

@@ -1,13 +1,10 @@
 //! Simulated clusters that lose members, packets and links while tasks run.
 
 use crate::cluster::{Cluster, MS, S, skill};
+use crate::seeds::seeds;
+use crate::sized;
 use gossip_sim::world::Application;
 use gossip_tasks::{News, Outcome, State, Task};
-
-/// Returns 1 by default, or `full` at the full size. The environment variable `SEEDS` overrides both.
-fn number_of_seeds(full: u64) -> u64 {
-    std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(crate::sized(1, full))
-}
 
 /// Submits tasks at random members for this many steps of 100 ms. `disturb` is called before each step.
 fn load(cluster: &mut Cluster, steps: usize, each: usize, mut disturb: impl FnMut(&mut Cluster, usize)) {
@@ -42,7 +39,7 @@ fn check(cluster: &mut Cluster, seed: u64) {
 
 #[test]
 fn all_tasks_are_done_once_in_a_healthy_cluster() {
-    for seed in 1..=number_of_seeds(3) {
+    for seed in seeds(1..=sized(1, 3)) {
         let mut cluster = Cluster::new(seed, 12, 2);
         load(&mut cluster, 50, 1, |_, _| ());
         assert!(cluster.finish(60 * S), "seed {seed}");
@@ -56,7 +53,7 @@ fn all_tasks_are_done_once_in_a_healthy_cluster() {
 
 #[test]
 fn replicated_tasks_survive_crashes_and_restarts() {
-    for seed in 1..=number_of_seeds(6) {
+    for seed in seeds(1..=sized(1, 6)) {
         let mut cluster = Cluster::new(seed, 12, 1);
         cluster.world.network.loss = 0.1;
         load(&mut cluster, 200, 1, |cluster, step| {
@@ -79,7 +76,7 @@ fn replicated_tasks_survive_crashes_and_restarts() {
 
 #[test]
 fn task_results_converge_after_a_partition() {
-    for seed in 1..=number_of_seeds(3) {
+    for seed in seeds(1..=sized(1, 3)) {
         let mut cluster = Cluster::new(seed, 20, 1);
         load(&mut cluster, 400, 1, |cluster, step| {
             if step == 50 {
@@ -98,7 +95,7 @@ fn task_results_converge_after_a_partition() {
 
 #[test]
 fn task_that_crashes_its_workers_respects_the_retry_limit() {
-    for seed in 1..=number_of_seeds(5) {
+    for seed in seeds(1..=sized(1, 5)) {
         let mut cluster = Cluster::new(seed, 12, 1);
         let job = cluster.submit(3, S);
         cluster.jobs[job].is_poison = true;
@@ -110,7 +107,7 @@ fn task_that_crashes_its_workers_respects_the_retry_limit() {
 
 #[test]
 fn a_task_without_retries_never_starts_twice() {
-    for seed in 1..=number_of_seeds(5) {
+    for seed in seeds(1..=sized(1, 5)) {
         let mut cluster = Cluster::new(seed, 12, 1);
         for member in 0..12 {
             for _ in 0..3 {
@@ -128,7 +125,7 @@ fn a_task_without_retries_never_starts_twice() {
 
 #[test]
 fn task_with_permit_starts_at_most_once_in_a_partition() {
-    for seed in 1..=number_of_seeds(5) {
+    for seed in seeds(1..=sized(1, 5)) {
         let mut cluster = Cluster::new(seed, 15, 1);
         cluster.mocks_committee = true;
         // All members are busy when the partition begins, so that both sides have the same tasks waiting.
@@ -166,7 +163,7 @@ fn task_with_permit_starts_at_most_once_in_a_partition() {
 
 #[test]
 fn tasks_outlive_all_members_on_their_disks() {
-    for seed in 1..=number_of_seeds(3) {
+    for seed in seeds(1..=sized(1, 3)) {
         let mut cluster = Cluster::new(seed, 5, 1);
         load(&mut cluster, 20, 3, |_, _| ());
         let disks: Vec<Vec<u8>> = (0..5).map(|member| cluster.with(member, |tasks, _, now| tasks.save(now))).collect();
@@ -182,7 +179,7 @@ fn tasks_outlive_all_members_on_their_disks() {
 
 #[test]
 fn members_that_do_not_know_the_protocol_keep_no_tasks() {
-    for seed in 1..=number_of_seeds(3) {
+    for seed in seeds(1..=sized(1, 3)) {
         let mut cluster = Cluster::empty(seed);
         (0..6).for_each(|member| cluster.world.drop_events(member, |_| true));
         for member in 0..12 {
@@ -223,7 +220,7 @@ fn a_member_without_an_inbox_for_tasks_is_passed_over() {
 
 #[test]
 fn a_member_that_leaves_hands_its_tasks_over() {
-    for seed in 1..=number_of_seeds(3) {
+    for seed in seeds(1..=sized(1, 3)) {
         let mut cluster = Cluster::new(seed, 6, 1);
         (0..6).for_each(|member| _ = cluster.submit(member, 5 * S));
         cluster.run(S);
@@ -245,7 +242,7 @@ fn a_member_that_leaves_hands_its_tasks_over() {
 
 #[test]
 fn an_idle_cluster_pays_nothing_for_its_workers() {
-    let members = if std::env::var_os("GOSSIP_LONG").is_some() { 256 } else { crate::sized(16, 48) };
+    let members = if std::env::var_os("GOSSIP_LONG").is_some() { 256 } else { sized(16, 48) };
     let mut cluster = Cluster::empty(1);
     for member in 0..members {
         cluster.start(member, 0);
@@ -297,7 +294,7 @@ fn any_member_can_look_up_and_cancel_a_task() {
 
 #[test]
 fn the_best_worker_gets_a_task_that_asks_for_it() {
-    for seed in 1..=number_of_seeds(5) {
+    for seed in seeds(1..=sized(1, 5)) {
         let mut cluster = Cluster::new(seed, 8, 1);
         cluster.choose_best = true;
         (1..4).for_each(|member| _ = cluster.slow.insert(member, 20));

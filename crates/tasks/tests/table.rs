@@ -1,10 +1,11 @@
 //! Prints the figures in `docs/benchmarks.md`:
 //! `cargo test --release -p gossip-tasks --test tasks table -- --ignored --nocapture`.
-//! `SEEDS=3` and `MEMBERS=16` make it faster, `ONLY=partition` prints the lines that contain this word.
+//! `GOSSIP_SEEDS=1..3` and `MEMBERS=16` make it faster, `ONLY=partition` prints the lines that contain this word.
 
 use std::time::Duration;
 
 use crate::cluster::{Cluster, Job, MS, S, skill};
+use crate::seeds::seeds;
 use gossip_core::Instant;
 use gossip_sim::world::Application;
 use gossip_tasks::{Outcome, Task};
@@ -296,8 +297,8 @@ fn large(seed: u64, members: usize) -> Figures {
 #[test]
 #[ignore = "prints figures, and takes minutes"]
 fn print() {
-    let variable = |name, default| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);
-    let (members, seeds) = (variable("MEMBERS", 64), variable("SEEDS", 10));
+    let members = std::env::var("MEMBERS").ok().and_then(|text| text.parse().ok()).unwrap_or(64);
+    let seeds = seeds(1..=10);
     let only = std::env::var("ONLY").unwrap_or_default();
     type Row = (&'static str, Box<dyn Fn(u64) -> Figures>);
     let load = move |busy, loss| move |seed| loaded(seed, members, &Load { busy, loss, ..Load::default() });
@@ -324,9 +325,9 @@ fn print() {
         ("quiet, all are workers", Box::new(move |seed| quiet(seed, members, 1))),
         ("input without a stream lane", Box::new(move |seed| large(seed, members))),
     ];
-    println!("{members} members, {seeds} seeds: worst (mean)");
+    println!("{members} members, seeds {seeds:?}: worst (mean)");
     for (name, run) in rows.into_iter().filter(|(name, _)| name.contains(&only)) {
-        let runs: Vec<Figures> = (1..=seeds as u64).map(run).collect();
+        let runs: Vec<Figures> = seeds.clone().map(run).collect();
         let figures = runs[0].iter().enumerate().map(|(at, (figure, _))| {
             let values = runs.iter().map(|run| run[at].1);
             let worst = values.clone().fold(f64::MIN, f64::max);

@@ -8,6 +8,7 @@ use gossip_conformance::child::child_command;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::trial::{GOSSIP, until, working_in};
+use crate::seeds::seeds;
 use crate::support::{Site, number};
 
 /// The command leaves a note if the same task still runs on its machine, and works in a child process. It stays
@@ -39,10 +40,17 @@ impl Drop for Worker {
     }
 }
 
-/// `GOSSIP_TASKS=200` runs the long form, and `GOSSIP_SEED` selects other faults.
+/// `GOSSIP_TASKS=200` runs the long form, and `GOSSIP_SEEDS` selects other faults.
 #[test]
 fn every_result_comes_once_and_no_process_is_left_whatever_happens_to_workers() {
-    let (tasks, mut random) = (number("GOSSIP_TASKS", 12), fastrand::Rng::with_seed(number("GOSSIP_SEED", 1)));
+    for seed in seeds(1..=1) {
+        println!("seed {seed}");
+        run_tasks_under_faults(seed, number("GOSSIP_TASKS", 12));
+    }
+}
+
+fn run_tasks_under_faults(seed: u64, tasks: u64) {
+    let mut random = fastrand::Rng::with_seed(seed);
     let site = Site::with_failure_detection();
     let names = ["b", "c", "d"];
     let owner = site.start("a", &[]);

@@ -120,7 +120,7 @@ fn trial(seed: u64, seats: usize, liars: usize) -> usize {
 
 #[test]
 fn liars_cannot_make_honest_members_disagree() {
-    for seed in seeds(1) {
+    for seed in seeds(1..=1) {
         for (seats, liars) in crate::sized(vec![(4, 1)], vec![(4, 1), (7, 2)]) {
             println!("seed {seed}, {liars} of {seats} lie");
             assert_eq!(trial(seed, seats, liars), liars, "all of them are proved to lie");

@@ -1,4 +1,4 @@
-//! Locks under random restarts, partitions, and full, hung or corrupt disks. `COMMITTEE_SEEDS` selects the seeds.
+//! Locks under random restarts, partitions, and full, hung or corrupt disks. `GOSSIP_SEEDS` selects the seeds.
 
 use gossip_committee::registry::Held;
 use gossip_sim::world::Application;
@@ -10,7 +10,7 @@ const MEMBERS: usize = 5;
 
 #[test]
 fn locks_are_exclusive_and_starvation_free_under_faults() {
-    for seed in seeds(crate::sized(1, 3)) {
+    for seed in seeds(1..=crate::sized(1, 3)) {
         println!("seed {seed}");
         let mut cluster = Cluster::seated(seed, MEMBERS, 3);
         for _ in 0..400 {

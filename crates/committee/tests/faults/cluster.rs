@@ -3,6 +3,9 @@
 //! Its members are plain nodes with a [`Committee`], because a full member's committee always runs the registry. These
 //! checks need [`Chain`] instead, whose state reflects every command and their order.
 
+#[path = "../../../sim/tests/seeds.rs"]
+mod seeds;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -10,15 +13,7 @@ use gossip_committee::{Answer, Committee, Faults, Machine, Moment, News, Put, Re
 use gossip_core::{Config, Instant, KeyPair, NodeId};
 use gossip_sim::world::{Application, World};
 
-/// The seeds to run: a few, or those of `COMMITTEE_SEEDS`: their number, a range such as `5..9`, or one such as `=17`.
-pub(crate) fn seeds(few: u64) -> std::ops::RangeInclusive<u64> {
-    let Ok(chosen) = std::env::var("COMMITTEE_SEEDS") else { return 1..=few };
-    let number = |text: &str| text.parse().expect("COMMITTEE_SEEDS is N, A..B or =N");
-    if let Some((first, last)) = chosen.split_once("..") {
-        return number(first)..=number(last);
-    }
-    chosen.strip_prefix('=').map_or_else(|| 1..=number(&chosen), |seed| number(seed)..=number(seed))
-}
+pub(crate) use self::seeds::seeds;
 
 /// The key pair of a member. The first byte of its id is odd if its number is.
 fn key_pair(member: usize) -> KeyPair {

@@ -1,5 +1,4 @@
-//! Committees under faults. `COMMITTEE_SEEDS=1000 cargo test --release -p gossip-committee --test committee faults` runs a thousand
-//! seeds of each test; by default there are a few.
+//! Committees under faults. Each test runs a few seeds, or those in `GOSSIP_SEEDS`.
 
 pub(crate) mod cluster;
 mod figures;
@@ -30,28 +29,28 @@ fn a_command_is_decided_once_and_known_to_all() {
 
 #[test]
 fn decisions_are_consistent_despite_crashes_partitions_and_packet_loss() {
-    for seed in seeds(crate::sized(1, 6)) {
+    for seed in seeds(1..=crate::sized(1, 6)) {
         storm(seed, [3, 5, 7][seed as usize % 3], Faults::default());
     }
 }
 
 #[test]
 fn members_that_lose_their_logs_never_vote_twice() {
-    for seed in seeds(crate::sized(1, 4)) {
+    for seed in seeds(1..=crate::sized(1, 4)) {
         storm(seed, [3, 5][seed as usize % 2], Faults { disks: true, ..Faults::default() });
     }
 }
 
 #[test]
 fn members_that_sign_decide_again_after_restarts() {
-    for seed in seeds(1) {
+    for seed in seeds(1..=1) {
         storm(seed, 4, Faults { signed: true, ..Faults::default() });
     }
 }
 
 #[test]
 fn the_committee_may_change_at_any_time() {
-    for seed in seeds(crate::sized(1, 4)) {
+    for seed in seeds(1..=crate::sized(1, 4)) {
         storm(seed, 7, Faults { roster: true, ..Faults::default() });
     }
 }

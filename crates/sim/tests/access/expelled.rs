@@ -17,6 +17,7 @@ use gossip_core::access::{Change, Invite, Refusal};
 use gossip_sim::lab::Lab;
 
 use super::cluster::{Cluster, DAY, Key, S};
+use crate::seeds::seeds;
 
 /// Members 0 and 1 never lose their disks, and the admin's commands run on them. Member 0 has the right time.
 const TRUSTED: Range<usize> = 0..6;
@@ -265,7 +266,7 @@ impl Run {
 
 #[test]
 fn expelled_machines_stay_out_while_others_restart() {
-    for seed in super::seeds(crate::sized(6, 40)) {
+    for seed in seeds(0..=crate::sized(5, 39)) {
         println!("seed {seed}");
         let mut run = Run::new(seed);
         run.cluster.lab.network.loss = 0.05 * (seed % 3) as f64;

@@ -50,13 +50,6 @@ impl Layer<u64> for Observer {
     }
 }
 
-/// Returns `default` seeds, or `GOSSIP_SEEDS` seeds from `GOSSIP_FIRST_SEED` on.
-fn seeds(default: u64) -> std::ops::Range<u64> {
-    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
-    let first = number("GOSSIP_FIRST_SEED", 0);
-    first..first + number("GOSSIP_SEEDS", default)
-}
-
 /// A tenth of the members is behind NAT, one is behind a thin link, and 5 % of the datagrams are lost.
 fn change_the_key(seed: u64, members: usize) {
     let thin = ("network.thin", r#"{ node = "n3", rate = "256kbit/s", buffer = "1s" }"#);

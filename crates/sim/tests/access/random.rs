@@ -11,6 +11,7 @@ use gossip_core::access::{Change, Invite};
 use gossip_sim::lab::Lab;
 
 use super::cluster::{Cluster, DAY, Key, S};
+use crate::seeds::seeds;
 
 const HONEST: usize = 5;
 
@@ -151,7 +152,7 @@ impl Run {
 
 #[test]
 fn random_runs_keep_the_invariants() {
-    for seed in super::seeds(crate::sized(3, 8)) {
+    for seed in seeds(0..=crate::sized(2, 7)) {
         println!("seed {seed}");
         let mut run = Run::new(seed);
         run.cluster.lab.network.loss = 0.05 * (seed % 3) as f64;

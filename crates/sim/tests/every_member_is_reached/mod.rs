@@ -11,6 +11,7 @@ use gossip_core::config::TransportConfig;
 use gossip_sim::lab::Filter;
 use gossip_sim::world::Application;
 
+use crate::seeds::seeds;
 use crate::size;
 
 #[test]
@@ -257,8 +258,7 @@ fn members_that_join_at_once_behind_nat_soon_know_all_and_are_hardly_suspected()
 #[test]
 fn a_cluster_with_four_fifths_behind_strict_nats_keeps_its_goals() {
     let (count, open) = size((15, 3), (200, 40));
-    let seeds = std::env::var("GOSSIP_SEEDS").map_or(size(1, 10), |text| text.parse().unwrap());
-    for seed in 1..=seeds {
+    for seed in seeds(1..=size(1, 10)) {
         let keys = size(Keys::None, Keys::Ring);
         let mut cluster = Cluster::new(seed, count, keys, behind(open..count, STRICT));
         cluster.run(secs(size(30, 1680)));

@@ -10,11 +10,8 @@ use gossip_tasks::{Needs, Verdict};
 use super::cluster::{Cluster, MS, S, needs, only, skills};
 use crate::size;
 
-/// The seeds to run, or those of `TRUST_SEEDS`, which is a range such as `1..10`.
 fn seeds() -> RangeInclusive<u64> {
-    let chosen = std::env::var("TRUST_SEEDS").unwrap_or_else(|_| size("1..1", "1..10").to_owned());
-    let (first, last) = chosen.split_once("..").expect("TRUST_SEEDS is a range");
-    first.parse().unwrap()..=last.parse().unwrap()
+    crate::seeds::seeds(1..=size(1, 10))
 }
 
 #[test]

@@ -17,7 +17,7 @@ mod readmission;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use gossip_core::KeyPair;
@@ -226,15 +226,15 @@ fn run_history(seed: u64) -> Findings {
 
 #[test]
 fn access_survives_the_mistakes_of_operators() {
-    const FULL_SIZE: u64 = 200;
-    let seeds = super::seeds(crate::sized(3, FULL_SIZE));
+    const COUNTED_SEEDS: RangeInclusive<u64> = 0..=199;
+    let seeds = crate::seeds::seeds(crate::sized(0..=2, COUNTED_SEEDS));
     let histories: Vec<Findings> = seeds.clone().inspect(|seed| println!("seed {seed}")).map(run_history).collect();
 
     let counts = Anomaly::ALL.map(|(anomaly, name)| (name, histories.iter().map(|it| it.count(anomaly)).sum()));
     let violations: Vec<&str> = histories.iter().flat_map(Findings::violations).collect();
     println!("{counts:?}");
     assert!(violations.is_empty(), "{}", violations.join("\n"));
-    if seeds == (0..FULL_SIZE) {
+    if seeds == COUNTED_SEEDS {
         crate::counts::check(&counts);
     }
 }
