@@ -1,8 +1,12 @@
 # shellcheck shell=bash disable=SC2154
 # Parts of .ci/full that run in virtual time: long tests, scenarios, random runs and fuzzing.
 
+# `.ci/run` has already run the tests that have only one size.
 tests_full() {
-    tests --no-fail-fast --tests
+    local listed filters
+    listed=$(.ci/sized-tests)
+    mapfile -t filters <<< "$listed"
+    tests --no-fail-fast --tests -- "${filters[@]}"
 }
 
 # Includes the ignored tests, except those that belong to other steps, need the machine to themselves, or write a fixture.
