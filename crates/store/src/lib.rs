@@ -14,6 +14,8 @@ mod journal;
 mod log;
 mod mark;
 #[cfg(all(any(unix, windows), feature = "data-dir"))]
+mod migration;
+#[cfg(all(any(unix, windows), feature = "data-dir"))]
 mod part;
 #[cfg(all(any(unix, windows), feature = "data-dir"))]
 mod presence;

@@ -8,9 +8,7 @@
 //! second file, the *mark*, holds the number of a batch that is known to be synced. A journal that ends before that
 //! batch is not torn but damaged.
 
-mod memory;
 mod record;
-mod released;
 #[cfg(test)]
 mod tests;
 
@@ -23,7 +21,9 @@ use gossip_handle::logging;
 use crate::atomic;
 use crate::error::{Error, ErrorKind};
 use crate::mark::{self, Mark};
+use crate::migration::redb_journal;
 use crate::system::FileExt as _;
+pub(crate) use record::VALID_FIRST_NUMBERS;
 use record::{PlaceInAppend, Position, Reader};
 
 pub(crate) const JOURNAL_FILE: &str = "journal.log";
@@ -289,7 +289,7 @@ fn create_or_migrate(folder: &Path, marked_number: Option<u64>) -> Result<(), Er
             let hint =
                 if path.exists() { "remove it: it has been replaced by journal.log" } else { LEGACY_RECOVERY_HINT };
             let legacy_error = |reason: String| Error::damaged(&legacy_path, reason).hint(hint);
-            let (first_number, batches) = released::read(bytes).map_err(legacy_error)?;
+            let (first_number, batches) = redb_journal::read(bytes).map_err(legacy_error)?;
             let last_number = first_number - 1 + batches.len() as u64;
             check_no_synced_batch_lost(last_number, marked_number.unwrap_or(0)).map_err(legacy_error)?;
             create_journal_file(folder, first_number, batches)?;

@@ -15,7 +15,7 @@ use crate::checksum;
 
 const MAGIC: &[u8; 8] = b"gossipJ2";
 /// The numbers that the first batch of a file may have. The upper limit keeps later numbers from overflowing.
-pub(super) const VALID_FIRST_NUMBERS: std::ops::Range<u64> = 1..1 << 62;
+pub(crate) const VALID_FIRST_NUMBERS: std::ops::Range<u64> = 1..1 << 62;
 /// Length of the file's header in bytes.
 pub(super) const HEADER_LEN: u64 = 24;
 /// Bytes of a record besides its writes: length, generation, flag and checksum.

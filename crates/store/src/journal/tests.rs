@@ -151,7 +151,7 @@ fn a_released_journal_is_migrated_even_after_a_crash_in_between() {
     let transaction = db.begin_write().unwrap();
     for (number, Batch { generation, writes }) in (4..=6).map(|number| (number, batch(number))) {
         let value = [&generation.to_be_bytes()[..], &writes].concat();
-        transaction.open_table(released::BATCHES).unwrap().insert(number, value.as_slice()).unwrap();
+        transaction.open_table(redb_journal::BATCHES).unwrap().insert(number, value.as_slice()).unwrap();
     }
     transaction.commit().unwrap();
     drop(db);
@@ -161,7 +161,7 @@ fn a_released_journal_is_migrated_even_after_a_crash_in_between() {
     journal.mark.set(&6_u64.to_be_bytes()).unwrap();
     drop(journal);
     assert_holds(folder.path(), 4..=6);
-    assert!(released::read(fs::read(&old).unwrap()).is_err(), "a released version must refuse the folder");
+    assert!(redb_journal::read(fs::read(&old).unwrap()).is_err(), "a released version must refuse the folder");
     assert_eq!(Journal::open(folder.path()).unwrap().0.append(&[batch(7)], 0), Ok(7));
     assert_holds(folder.path(), 4..=7);
 }

@@ -1,16 +1,15 @@
-//! Reads the legacy redb journals of versions 0.1.0 and 0.1.1, using an in-memory copy that is fully verified.
+//! Reads the redb journals of versions 0.1.0 and 0.1.1, using an in-memory copy that is fully verified.
 
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Mutex, PoisonError};
 
 use redb::{Builder, Database, ReadableTable as _, TableDefinition};
 
-use super::Batch;
 use super::memory::Memory;
-use super::record::VALID_FIRST_NUMBERS;
+use crate::journal::{Batch, VALID_FIRST_NUMBERS};
 
 /// The batches by number, without gaps. A value is the generation, 8 bytes, and then the writes.
-pub(super) const BATCHES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("batches");
+pub(crate) const BATCHES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("batches");
 /// Size of redb's page cache, in bytes.
 const CACHE: usize = 1 << 20;
 
@@ -25,7 +24,7 @@ impl<E: Into<redb::Error>> From<E> for Refused {
 }
 
 /// Returns the number of the first batch, and all batches. Fails if a batch may be damaged.
-pub(super) fn read(bytes: Vec<u8>) -> Result<(u64, Vec<Batch>), String> {
+pub(crate) fn read(bytes: Vec<u8>) -> Result<(u64, Vec<Batch>), String> {
     if bytes.is_empty() {
         return Err("it is empty".into());
     }
