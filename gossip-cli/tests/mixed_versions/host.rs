@@ -17,9 +17,7 @@ pub(super) struct Host {
 impl Host {
     pub(super) fn start(site: &Site, binary: &str, name: &str, more: &[&str]) -> Self {
         let data = site.arg(&format!("{name}.data"));
-        let mut command = child_command(binary);
-        command.args(site.agent_args(name, &[&["--data-dir", &data], more].concat())).env_remove("GOSSIP_LOG");
-        let agent = Agent::launch(site, name, command);
+        let agent = site.start_release(binary, name, &[&["--data-dir", &data], more].concat());
         let socket = site.arg(&format!("{name}.sock"));
         Self { agent, binary: binary.into(), socket, clients: Vec::new() }
     }

@@ -100,7 +100,7 @@ impl Promised {
 #[test]
 #[ignore = "needs a binary of the released version: run .ci/mixed"]
 fn a_cluster_is_upgraded_one_agent_at_a_time_and_loses_nothing() {
-    let released = std::env::var("GOSSIP_RELEASED").expect("GOSSIP_RELEASED is the binary of the released version");
+    let released = super::released();
     let site = Site::with_failure_detection();
     let mut hosts = Vec::<Host>::new();
     let mut promised = Promised::default();

@@ -7,6 +7,7 @@ mod http;
 pub(crate) mod relay;
 pub(crate) mod schema;
 
+use std::ffi::{OsStr, OsString};
 use std::fmt::Debug;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, PipeReader, PipeWriter, Write as _};
@@ -129,12 +130,12 @@ pub(crate) fn gossip(args: &[&str]) -> Ended {
 
 /// Runs `gossip` with `input` on its standard input.
 pub(crate) fn gossip_with_input(args: &[&str], input: impl AsRef<[u8]>) -> Ended {
-    let mut child = command(args)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the binary starts");
+    run_to_end(command(args), input)
+}
+
+fn run_to_end(mut command: Command, input: impl AsRef<[u8]>) -> Ended {
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary starts");
     // The command may have ended without reading its input.
     let _ = child.stdin.take().expect("piped").write_all(input.as_ref());
     let output = child.wait_with_output().expect("the binary ends");
@@ -165,8 +166,15 @@ pub(crate) fn gossip_without_reader(args: &[&str]) -> Ended {
 }
 
 /// `GOSSIP_TEST_BIN` may name a release build, for tests that measure.
+fn binary() -> OsString {
+    std::env::var_os("GOSSIP_TEST_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_gossip").into())
+}
+
 pub(crate) fn command(args: &[&str]) -> Command {
-    let binary = std::env::var_os("GOSSIP_TEST_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_gossip").into());
+    command_of(&binary(), args)
+}
+
+fn command_of(binary: &OsStr, args: &[&str]) -> Command {
     let mut command = child_command(binary);
     command.args(args).env_remove("GOSSIP_SOCKET").env_remove("GOSSIP_LOG");
     command
@@ -240,6 +248,15 @@ impl Site {
         Agent::start(self, name, more)
     }
 
+    /// Starts an agent from another binary. Its client commands use that binary too.
+    pub(crate) fn start_release(&self, binary: &str, name: &str, more: &[&str]) -> Agent {
+        let mut command = command_of(binary.as_ref(), &[]);
+        command.args(self.agent_args(name, more));
+        let mut agent = Agent::launch(self, name, command);
+        agent.client = binary.into();
+        agent
+    }
+
     /// Starts an agent without `--name`, so that it generates one. `socket` is the name of its socket.
     pub(crate) fn start_unnamed(&self, socket: &str) -> Agent {
         let mut args = self.agent_args(socket, &[]);
@@ -260,6 +277,8 @@ pub(crate) struct Agent {
     pub(crate) name: String,
     pub(crate) ready: Value,
     socket: String,
+    /// The binary for client commands.
+    client: OsString,
     log: PathBuf,
     child: Child,
 }
@@ -294,7 +313,7 @@ impl Agent {
         let ready = serde_json::from_str(&line).unwrap_or_else(|error| {
             panic!("{name} is not ready: {error} in {line:?}; {}", std::fs::read_to_string(&log).unwrap_or_default())
         });
-        Self { name: name.into(), ready, socket: site.arg(&format!("{name}.sock")), log, child }
+        Self { name: name.into(), ready, socket: site.arg(&format!("{name}.sock")), client: binary(), log, child }
     }
 
     pub(crate) fn addr(&self) -> &str {
@@ -315,7 +334,11 @@ impl Agent {
     }
 
     pub(crate) fn run_with_input(&self, args: &[&str], input: impl AsRef<[u8]>) -> Ended {
-        gossip_with_input(&[&["--socket", &self.socket], args].concat(), input)
+        run_to_end(self.command(args), input)
+    }
+
+    fn command(&self, args: &[&str]) -> Command {
+        command_of(&self.client, &[&["--socket", &self.socket], args].concat())
     }
 
     /// Runs a client command, which must succeed, and returns its answer as JSON.
@@ -368,12 +391,12 @@ impl Agent {
 
     /// Starts a client command that prints JSON lines.
     pub(crate) fn stream(&self, args: &[&str]) -> Lines {
-        Lines::new(command(&[&["--socket", &self.socket, "--json"], args].concat()))
+        Lines::new(self.command(&[&["--json"], args].concat()))
     }
 
     /// Starts a client command that prints lines of text.
     pub(crate) fn stream_of_text(&self, args: &[&str]) -> TextLines {
-        TextLines::new(command(&[&["--socket", &self.socket], args].concat()))
+        TextLines::new(self.command(args))
     }
 
     /// Waits until `question` returns an answer, by [`poll_until`].
