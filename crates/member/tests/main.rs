@@ -10,6 +10,7 @@ mod disk;
 mod growth;
 mod health;
 mod inbox;
+mod metadata;
 mod minimal_members;
 mod pauses;
 mod queries;

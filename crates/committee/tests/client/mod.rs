@@ -12,4 +12,5 @@ mod replacement;
 mod restart;
 mod size;
 mod storm;
+mod versions;
 mod votes;
