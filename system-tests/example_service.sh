@@ -81,7 +81,7 @@ start_service() {
 }
 
 start_agent() {
-    "$gossip" agent --name agent --bind 127.0.0.1:0 --join "$address" > "$work/agent.log" 2>&1 &
+    "$gossip" agent --name agent --insecure --in-memory --bind 127.0.0.1:0 --join "$address" > "$work/agent.log" 2>&1 &
     eventually prints role=web "$gossip" members --name web-1
 }
 

@@ -224,6 +224,10 @@ def isolate_network(*options: str) -> None:
 
 
 def _environment(variables: Mapping[str, str] | None) -> dict[str, str]:
-    """Leaves out this script's GOSSIP_ variables: a developer's GOSSIP_INVITE would make agents join a real cluster."""
+    """Leaves out this script's GOSSIP_ variables: a developer's GOSSIP_INVITE would make agents join a real cluster.
+
+    Agents run unencrypted and in memory unless they are given a key or a directory. Unlike the corresponding flags,
+    the variables also work with earlier releases.
+    """
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("GOSSIP_")}
-    return {**inherited, **(variables or {})}
+    return {**inherited, "GOSSIP_INSECURE": "1", "GOSSIP_IN_MEMORY": "1", **(variables or {})}

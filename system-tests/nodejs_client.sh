@@ -20,7 +20,7 @@ expect() {
     fi
 }
 
-"$gossip" agent --bind 127.0.0.1:0 > /dev/null &
+XDG_STATE_HOME=$place "$gossip" agent --bind 127.0.0.1:0 > /dev/null &
 "$gossip" status --ready
 npm ci
 npm run --silent types

@@ -17,7 +17,8 @@ pub(crate) async fn run(args: DemoArgs, socket: Option<PathBuf>, json: bool) -> 
     let Some(kept) = gossip_demo::run(args, json).await? else { return Ok(()) };
     let (contact, cluster) = (kept.contact, &kept.cluster);
     let line = format!(
-        "gossip agent --name demo --bind 127.0.0.1:0 --http 127.0.0.1:0 --join {contact} --cluster {cluster} --log warn"
+        "gossip agent --name demo --bind 127.0.0.1:0 --http 127.0.0.1:0 --join {contact} --cluster {cluster} \
+         --insecure --in-memory --log warn"
     );
     let Ok(Cli { command: Command::Agent(mut args), .. }) = Cli::try_parse_from(line.split(' ')) else {
         return Err(Failure::failed("cannot start the demo agent"));

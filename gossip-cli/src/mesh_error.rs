@@ -21,7 +21,9 @@ pub(crate) fn failure(error: Error) -> Failure {
 /// The library knows no flags, so its hints are less exact than these.
 fn hint_with_flags(cause: Cause) -> Option<&'static str> {
     match cause {
-        Cause::DirectoryInUse => Some("stop the other agent, or give each agent its own directory with --data-dir"),
+        Cause::DirectoryInUse => Some(
+            "stop the other agent, or give each agent its own directory with --data-dir; on loopback, its own --name is enough",
+        ),
         Cause::OtherName => Some("omit --name, or give each member its own data directory"),
         Cause::NoKeyring => Some(
             "use `gossip invite --new HOST` to create an encrypted cluster, or `--join` to join an unencrypted one",

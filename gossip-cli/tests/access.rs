@@ -1,5 +1,7 @@
 //! Access to an agent: the read-only port, the token of the full port, and the default socket.
 
+mod defaults;
+
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Output;

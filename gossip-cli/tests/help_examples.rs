@@ -105,7 +105,7 @@ impl Cluster {
         shell.args(["-euo", "pipefail", "-c", script]).current_dir(self.site.folder.path()).process_group(0);
         shell.env_clear().env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()));
         shell.env("GOSSIP_SOCKET", self.site.path("a.sock")).env("OUTPUT", "waiting.out");
-        shell.env("XDG_RUNTIME_DIR", self.site.folder.path());
+        shell.env("XDG_RUNTIME_DIR", self.site.folder.path()).env("XDG_STATE_HOME", self.site.folder.path());
         shell.env("A_HTTP", a.ready["http"].as_str().unwrap()).env("B", b.addr()).env("C", c.addr());
         shell.stdin(Stdio::null()).stderr(output.try_clone().unwrap()).stdout(output);
         Job(shell.spawn().unwrap())

@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use gossip_conformance::child::child_command;
+use gossip_conformance::child::{OPT_OUTS, child_command};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::support::{Site, poll_until};
@@ -51,6 +51,11 @@ impl Shell {
         command
             .env("PATH", format!("{}:{}:{}", self.site.arg("bin"), binaries.display(), std::env::var("PATH").unwrap()));
         command.env("GOSSIP_SOCKET", self.site.path("default.sock")).process_group(0);
+        // A reader's agents run with the defaults.
+        command.env("XDG_STATE_HOME", self.site.path("state"));
+        for variable in OPT_OUTS {
+            command.env_remove(variable);
+        }
         command
     }
 

@@ -223,3 +223,28 @@ class AgentTest(Case):
             self.assertTrue(await remote.delete("k"))
         with self.assertRaisesRegex(Error, "token"):
             await Mesh.connect(url)
+
+    async def test_a_generated_token_is_found_and_sent_only_to_its_own_port(self) -> None:
+        a = await self.member("a", args=["--http", LOOPBACK])
+        info = await a.api.call("GET /v1/info")
+        async with Mesh.connect(f"http://{info['http']}") as remote:
+            await remote.set("k", "v")
+        with self.assertRaisesRegex(Error, "token"):
+            await Mesh.connect(f"http://{info['http']}", token="a-token-that-is-wrong")
+
+        requests = []
+
+        async def name_the_agents_socket(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            requests.append(await reader.readuntil(b"\r\n\r\n"))
+            body = '{"error": "no token", "exit": 2}'
+            head = f"HTTP/1.1 401 Unauthorized\r\nGossip-Socket: {a.address}\r\nContent-Length: {len(body)}"
+            writer.write(f"{head}\r\n\r\n{body}".encode())
+            writer.close()
+
+        async with await asyncio.start_server(name_the_agents_socket, "127.0.0.1") as other:
+            with self.assertRaisesRegex(Error, "no token"):
+                await Mesh.connect(f"http://127.0.0.1:{other.sockets[0].getsockname()[1]}")
+        self.assertEqual([b"Authorization" in request for request in requests], [False, False])
+
+        await a.close()
+        self.assertFalse(os.path.exists(info["http_token_file"]))

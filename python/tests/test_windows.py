@@ -38,7 +38,7 @@ for needs_unix in (lambda: Mesh.join(bind="127.0.0.1:0"), Mesh.connect, lambda: 
 
 class WindowsTest(Case):
     async def test_a_client_of_a_port_works_and_the_rest_points_to_wsl(self) -> None:
-        a = await self.member("a", args=[*self.args, "--http", LOOPBACK])
+        a = await self.member("a", args=[*self.args, "--http", LOOPBACK, "--insecure"])
         await a.set_committee("a")
         url = f"http://{(await a.api.call('GET /v1/info'))['http']}"
 

@@ -76,6 +76,8 @@ class Cluster:
         elif self.side is AGENT:
             socket = self._logs / f"{port}.sock"
             arguments = ["agent", f"--name={port}", f"--bind={bind}", f"--http={control}", f"--socket={socket}"]
+            # Like the other sides, the agent neither encrypts nor writes to a disk.
+            arguments += ["--insecure", "--in-memory"]
         else:
             arguments = [control, str(len(self.ports)), bind, *contacts]
         process = Process([self.side.program, *arguments], log=self._logs / str(port), variables=self.side.variables)

@@ -6,10 +6,16 @@ use std::ffi::OsStr;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+/// The environment variables that disable an agent's generated key and default data directory.
+pub const OPT_OUTS: [&str; 2] = ["GOSSIP_INSECURE", "GOSSIP_IN_MEMORY"];
+
 /// Whether this process has begun to start children.
 pub(crate) static HAS_CHILDREN: AtomicBool = AtomicBool::new(false);
 
 /// Like [`Command::new`], but the child neither ignores nor blocks signals.
+///
+/// Agents that the child starts run unencrypted and in memory unless they are given a key or a directory, so they write
+/// neither to the user's home nor to the working directory. Tests of the defaults remove [`OPT_OUTS`].
 ///
 /// Each thread has its own signal mask. So start the child in this thread, or in one that this thread starts later.
 ///
@@ -19,7 +25,9 @@ pub fn child_command(program: impl AsRef<OsStr>) -> Command {
     HAS_CHILDREN.store(true, Relaxed);
     #[cfg(unix)]
     unix::prepare_signals();
-    Command::new(program)
+    let mut command = Command::new(program);
+    command.envs(OPT_OUTS.map(|variable| (variable, "1")));
+    command
 }
 
 #[cfg(unix)]

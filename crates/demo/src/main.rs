@@ -20,7 +20,8 @@ struct Cli {
 
 async fn run(demo: DemoArgs, json: bool) -> Result<(), Failure> {
     let Some(kept) = gossip_demo::run(demo, json).await? else { return Ok(()) };
-    let agent = format!("gossip agent --join {} --cluster {} --http 127.0.0.1", kept.contact, kept.cluster);
+    let (contact, cluster) = (kept.contact, &kept.cluster);
+    let agent = format!("gossip agent --join {contact} --cluster {cluster} --insecure --in-memory --http 127.0.0.1");
     output::note(&format!(
         "the cluster keeps running until you press Ctrl-C; run `{agent}` to join it and serve the status page"
     ));

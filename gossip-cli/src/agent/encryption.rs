@@ -47,11 +47,13 @@ impl Credentials {
 }
 
 /// Notes in the data directory whether the agent encrypts, and reports a key that is missing since the last run.
-pub(super) fn check_data_dir(mesh: &Mesh, data_dir: Option<&Path>) {
+/// The user's generated key counts as no key, because it belongs to no particular cluster.
+pub(super) fn check_data_dir(mesh: &Mesh, data_dir: Option<&Path>, uses_local_key: bool) {
     let Some(folder) = data_dir else { return };
     let mark = folder.join(MARK);
     let was_encrypted = mark.exists();
     let first_line = mesh.handle().inspect(|node, _| node.keyring().and_then(|keyring| keyring.ids().next()));
+    let first_line = first_line.filter(|_| !uses_local_key);
     mesh.report_missing_key(was_encrypted && first_line.is_none());
 
     let outcome = match first_line {

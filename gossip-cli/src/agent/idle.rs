@@ -37,7 +37,8 @@ fn number(variable: &str, otherwise: u64) -> u64 {
 /// Starts an agent as the command line does.
 fn start(socket: &Path, name: &str, data_dir: Option<&str>, contact: Option<&str>) -> JoinHandle<Result<(), Failure>> {
     let mut line = vec!["gossip", "--json", "agent", "--name", name, "--bind", "127.0.0.1:0", "--log", "warn"];
-    line.extend(data_dir.iter().flat_map(|folder| ["--data-dir", folder]));
+    line.push("--insecure");
+    line.extend(data_dir.map_or_else(|| vec!["--in-memory"], |folder| vec!["--data-dir", folder]));
     line.extend(contact.iter().flat_map(|contact| ["--join", contact]));
     let Command::Agent(args) = Cli::try_parse_from(line).expect("a command").command else { unreachable!() };
     tokio::spawn(super::run(*args, Some(socket.to_path_buf()), true))

@@ -1,5 +1,6 @@
 //! The agent's settings, merged from the configuration file and the command line. The command line wins.
 
+use std::path::Path;
 use std::time::Duration;
 
 use gossip_api::current::Configuration;
@@ -7,9 +8,9 @@ use gossip_api::current::Configuration;
 use gossip_mesh::Invite;
 use gossip_mesh::transport::Contact;
 
-use super::address;
 use super::api::{HttpSettings, Port, Token};
 use super::hooks::{Hooks, Limits, QueryRule, Rule};
+use super::{address, defaults};
 use crate::args::AgentArgs;
 use crate::config::{self, File};
 use crate::exit::Failure;
@@ -83,6 +84,14 @@ impl Settings {
             address::check(text, key)?;
         }
         Ok(Self { file, command_line, hooks, http, invite: None })
+    }
+
+    /// Generates a token if the full-access port needs one. Call this once `args` has its final data directory.
+    pub(super) fn provide_http_token(&mut self, args: &AgentArgs, socket: &Path) -> Result<(), Failure> {
+        if self.http.full.is_some() && self.http.token.is_none() && !args.insecure {
+            self.http.token = Some(defaults::http_token(args, socket)?);
+        }
+        Ok(())
     }
 
     /// Checks that `name` and the tags fit the member's metadata.

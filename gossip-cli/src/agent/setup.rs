@@ -1,10 +1,10 @@
 //! The member's settings, as the command line and the configuration file give them.
 
 use gossip_core::Keyring;
-use gossip_mesh::transport::DEFAULT_PORT;
 use gossip_mesh::{Builder, Cause, Error, ErrorKind, Mesh, secrets};
 
-use super::address;
+use super::defaults::{self, Defaults};
+use super::endpoints::Endpoints;
 use super::settings::Settings;
 use super::signing::Signing;
 
@@ -13,11 +13,32 @@ use crate::exit::Failure;
 use crate::mesh_error::failure;
 use crate::{identity, profile};
 
-/// Checks addresses and key files, before anything is opened.
-pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<(Builder, Option<Signing>), Failure> {
+/// An agent whose addresses and key files are valid.
+pub(super) struct Setup {
+    pub(super) builder: Builder,
+    pub(super) signing: Option<Signing>,
+    pub(super) defaults: Defaults,
+}
+
+/// Checks addresses and key files, before anything is opened. The builder has no data directory yet.
+pub(super) fn prepare(args: &AgentArgs, settings: &Settings) -> Result<Setup, Failure> {
+    let endpoints = Endpoints::resolve(args, settings)?;
+    let keyring = read_keyring(args, settings)?;
+    let signing = identity::read(args)?.map(|(key, roster)| Signing { key, roster });
+    let has_key = keyring.is_some() || settings.invite.is_some();
+    let defaults = Defaults::choose(args, has_key, &endpoints.reach(settings)?)?;
+
+    let mut builder = endpoints.apply(builder(args, settings));
+    let keyring = if defaults.uses_local_key { Some(defaults::local_keyring()?) } else { keyring };
+    builder = keyring.into_iter().fold(builder, Builder::keyring);
+    if let Some(Signing { key, roster }) = &signing {
+        builder = builder.identity(key.clone(), roster.clone());
+    }
+    Ok(Setup { builder, signing, defaults })
+}
+
+fn builder(args: &AgentArgs, settings: &Settings) -> Builder {
     let file = &settings.file;
-    let bind_text = chosen((args.bind.as_deref(), "--bind"), (&file.agent.bind, "agent.bind"));
-    let bind = bind_text.map(|(text, flag)| address::resolve(text, flag, DEFAULT_PORT)).transpose()?;
     let mut builder = Mesh::builder(args.name.clone().unwrap_or_else(generated_name))
         .cluster(&file.node.cluster)
         .join(&file.agent.join)
@@ -29,47 +50,10 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<(Builder,
         .drain_time(file.agent.drain_time())
         .max_delayed(file.tasks.max_delayed)
         .task_limits(file.tasks.with_weights(file.agent.task_weights));
-    builder = bind.iter().fold(builder, Builder::bind);
     builder = settings.invite.iter().cloned().fold(builder, Builder::invite);
     builder = file.agent.committee.get().into_iter().fold(builder, Builder::committee);
     builder = file.agent.tags.iter().fold(builder, |builder, (key, value)| builder.tag(key, value));
-    let advertise = chosen((args.advertise.as_deref(), "--advertise"), (&file.agent.advertise, "agent.advertise"));
-    if let Some((text, flag)) = advertise {
-        let address = address::resolve(text, flag, 0)?;
-        if address.ip().is_unspecified() {
-            return Err(Failure::input(format!("{flag} {text}: other members cannot send to an unspecified address"))
-                .hint("specify the address at which other members can reach this member"));
-        }
-        builder = builder.advertise(address.to_string());
-    } else if let Some(bind) = bind.filter(|bind| bind.ip().is_unspecified() && file.agent.join.is_empty()) {
-        let flag = if args.bind.is_some() { "--bind" } else { "agent.bind" };
-        return Err(Failure::input(format!("{flag} {bind}: other members cannot reach an unspecified address")).hint(
-            "add --advertise IP[:PORT], or add --join CONTACT to advertise the local address that routes to that \
-             contact",
-        ));
-    }
-    let is_bound_to_all = bind.map_or(settings.invite.is_some(), |bind| bind.ip().is_unspecified());
-    let followed = if is_bound_to_all { advertise } else { bind_text };
-    if let Some(interface) = followed.and_then(|(text, _)| address::interface(text)) {
-        builder = builder.follow_interface(interface, address::follow);
-    }
-    if let Some(keyring) = read_keyring(args, settings)? {
-        builder = builder.keyring(keyring);
-    }
-    let signing = identity::read(args)?.map(|(key, roster)| Signing { key, roster });
-    if let Some(Signing { key, roster }) = &signing {
-        builder = builder.identity(key.clone(), roster.clone());
-    }
-    builder = args.data_dir.iter().fold(builder, Builder::data_dir);
-    Ok((if args.name.is_none() { builder.prefer_stored_name() } else { builder }, signing))
-}
-
-/// The text of an option, or else of the file's field, each with its name.
-fn chosen<'a>(
-    (option, flag): (Option<&'a str>, &'a str),
-    (field, key): (&'a str, &'a str),
-) -> Option<(&'a str, &'a str)> {
-    option.map(|text| (text, flag)).or_else(|| (!field.is_empty()).then_some((field, key)))
+    if args.name.is_none() { builder.prefer_stored_name() } else { builder }
 }
 
 /// Warns of settings that are valid, but rarely meant.

@@ -11,12 +11,15 @@ use serde::{Deserialize, Serialize};
 const EXAMPLES: &str = "\
 Examples:
   gossip agent                                          a member on this machine, at 127.0.0.1:7946
-  gossip agent --invite-file mesh.invite                a member of an encrypted cluster; see `gossip invite`
-  gossip agent --bind 0.0.0.0 --join seed.example.net   a member in a network; the default port is 7946
-  gossip agent --name web-1 --tag role=web --data-dir /var/lib/gossip --bind 0.0.0.0 --join 10.0.0.5:7946
+  gossip agent --invite-file mesh.invite --in-memory    a short-lived member on a network; see `gossip invite`
+  gossip agent --invite-file mesh.invite --data-dir /var/lib/gossip --name web-1 --tag role=web
+  gossip agent --keyring keyring --data-dir data --bind 0.0.0.0 --join 10.0.0.5:7946
   gossip agent --config gossip.toml --cluster staging --json
   gossip agent --on-event member=/etc/gossip/on-member --on-event 'message=logger -t gossip'
   gossip agent --on-query 'load=cat /proc/loadavg' --on-query 'df=df -h'
+
+On a network, the agent needs a key (--invite-file or --keyring), and either --data-dir or --in-memory. On loopback, it
+defaults to a generated key that only your user can read, and to the data directory ./NAME.gossip.
 
 Once it accepts commands, the agent prints one line with its address and socket to standard output. Logs go to standard
 error. On SIGTERM, SIGINT or `gossip leave`, it leaves the cluster and exits with code 0; a second signal stops it
@@ -30,6 +33,7 @@ killed after 30 seconds. `gossip info` counts the results and the dropped events
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
+#[allow(clippy::struct_excessive_bools, reason = "each one is a flag")]
 pub(crate) struct AgentArgs {
     /// Address to listen on, IP or IP:PORT; port 0 picks a free port. An interface or hostname can replace the IP.
     /// Default: 127.0.0.1:7946. With an invite, the default is all addresses, on the port of its first contact (seed
@@ -68,9 +72,13 @@ pub(crate) struct AgentArgs {
     /// has the keyring and a key pair. Reloaded on SIGHUP
     #[arg(long, value_name = "FILE")]
     pub(crate) members: Option<PathBuf>,
-    /// Require a keyring that rejects unencrypted packets
+    /// Require an invite or a keyring that rejects unencrypted packets, even on loopback
     #[arg(long)]
     pub(crate) sealed_only: bool,
+    /// Neither require nor generate an encryption key or an HTTP token. Without them, anyone who can reach a port can
+    /// read and write everything, and run tasks. Same as GOSSIP_INSECURE=1
+    #[arg(long)]
+    pub(crate) insecure: bool,
     /// Name of this member, unique in the cluster. Default: the one in the data directory, else the host name and a
     /// suffix
     #[arg(long)]
@@ -85,9 +93,14 @@ pub(crate) struct AgentArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Directory that persists identity, keys, tasks and votes across restarts; each agent needs its own. Key writes
-    /// reach disk before they are acknowledged, everything else within about a second
+    /// reach disk before they are acknowledged, everything else within about a second. Default on loopback:
+    /// ./NAME.gossip, or ./PORT.gossip without --name
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
+    /// Run without a data directory, for short-lived machines. Data that no other member has is lost when the agent
+    /// stops. Same as GOSSIP_IN_MEMORY=1, which --data-dir overrides
+    #[arg(long, conflicts_with = "data_dir")]
+    pub(crate) in_memory: bool,
     /// Shell command to run on events, with the event as one line of JSON on standard input. KIND is one event kind, or
     /// several separated by commas. Default: member, partition, healed, namesake, address, stranger, join, left and
     /// lagged. Repeatable
@@ -101,12 +114,12 @@ pub(crate) struct AgentArgs {
     /// Default port: 7980; port 0 picks a free port
     #[arg(long, value_name = "ADDR")]
     pub(crate) http: Option<String>,
-    /// Allow --http on any address. Without a token, anyone who can connect can read and write everything, run tasks
-    /// and stop the agent
+    /// Allow --http on any address. Its traffic is not encrypted, and anyone with the token can read and write
+    /// everything, run tasks and stop the agent
     #[arg(long)]
     pub(crate) http_allow_remote: bool,
     /// File with a token that clients of --http must send, as `Authorization: Bearer TOKEN` or as a password. Reloaded
-    /// on SIGHUP
+    /// on SIGHUP. Default: a generated token, in the file that `gossip info` shows
     #[arg(long, value_name = "FILE", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) http_token_file: Option<String>,
     /// Serve only /metrics, status, members, the status page and the agent card at this address, IP or IP:PORT. Remote
@@ -133,6 +146,20 @@ pub(crate) struct AgentArgs {
     /// Log format: text, or one JSON object per line. Default: text
     #[arg(long, value_name = "FORMAT", env = "GOSSIP_LOG_FORMAT", hide_env_values = true)]
     pub(crate) log_format: Option<LogFormat>,
+}
+
+impl AgentArgs {
+    /// Applies the variables that stand for flags. The parser would make `GOSSIP_IN_MEMORY` conflict with `--data-dir`.
+    pub(crate) fn with_variables(mut self) -> Self {
+        self.insecure |= is_enabled("GOSSIP_INSECURE");
+        self.in_memory |= is_enabled("GOSSIP_IN_MEMORY") && self.data_dir.is_none();
+        self
+    }
+}
+
+/// Whether an environment variable is `1` or `true`.
+pub(crate) fn is_enabled(variable: &str) -> bool {
+    std::env::var_os(variable).is_some_and(|value| value == "1" || value == "true")
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

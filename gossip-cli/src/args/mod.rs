@@ -24,7 +24,7 @@ use gossip_cli_sim::args::{MaelstromArgs, SimCommand, TuneArgs};
 use gossip_core::NodeId;
 use gossip_demo::DemoArgs;
 
-pub(crate) use agent::{AgentArgs, LogFormat, LogLevel, SocketMode};
+pub(crate) use agent::{AgentArgs, LogFormat, LogLevel, SocketMode, is_enabled};
 #[cfg(feature = "mcp")]
 pub(crate) use client::McpArgs;
 pub(crate) use client::{
@@ -156,7 +156,7 @@ pub(crate) enum Command {
 const KEYGEN_EXAMPLES: &str = "\
 Examples:
   gossip keygen /etc/gossip/keyring
-  gossip agent --bind 0.0.0.0 --join seed.example.net --keyring /etc/gossip/keyring
+  gossip agent --bind 0.0.0.0 --join seed.example.net --keyring /etc/gossip/keyring --data-dir /var/lib/gossip
   umask 077; gossip keygen new && cat new keyring > both     the new key first, to begin a key rotation
   gossip keygen --identity /etc/gossip/identity              for one member; never copy this file
 

@@ -64,7 +64,7 @@ pub(crate) struct AgentTable {
     pub(crate) http: String,
     /// `--http-allow-remote`.
     pub(crate) http_allow_remote: bool,
-    /// `--http-token-file`; empty means no token.
+    /// `--http-token-file`; empty means a generated token.
     pub(crate) http_token_file: String,
     /// `--http-read-only`; empty means no such port.
     pub(crate) http_read_only: String,

@@ -42,7 +42,7 @@ pub(in crate::agent) struct State {
     pub(super) handle: Handle<SocketAddr>,
     pub(super) me: NodeId,
     pub(super) bound: SocketAddr,
-    pub(super) data_dir: Option<PathBuf>,
+    pub(in crate::agent) data_dir: Option<PathBuf>,
     pub(in crate::agent) mesh: Mesh,
     pub(super) started: Instant,
     /// Time of the start, counted from the Unix epoch.
@@ -138,6 +138,11 @@ impl State {
     /// The address of an HTTP port, if it is open.
     pub(in crate::agent) fn http_addr(&self, port: Port) -> Option<SocketAddr> {
         self.http_addr.lock().unwrap_or_else(PoisonError::into_inner)[port as usize]
+    }
+
+    /// The file with the HTTP token, if the agent has generated one.
+    pub(in crate::agent) fn http_token_file(&self) -> Option<String> {
+        self.http.generated_token_file().map(|file| file.display().to_string())
     }
 
     /// The prefix of all revisions of this run of the agent.

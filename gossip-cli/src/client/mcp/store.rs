@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use gossip_core::NodeId;
 use serde_json::Value;
 
-use crate::output;
+use crate::{home, output};
 
 /// A folder of numbered items, which its first item creates. The default keeps nothing.
 ///
@@ -28,13 +28,13 @@ pub(super) struct Store {
 impl Store {
     /// The store of the member that `key` stands for.
     pub(super) fn of_member(key: &str) -> Self {
-        let state = state_home();
+        let state = home::state_folder();
         if state.is_none() {
             output::warn(
                 "unread messages will be lost when this session ends: set HOME or XDG_STATE_HOME to keep them",
             );
         }
-        Self { folder: state.map(|state| state.join("gossip/mcp").join(key)), ..Self::default() }
+        Self { folder: state.map(|state| state.join("mcp").join(key)), ..Self::default() }
     }
 
     /// Takes over the items of the member that `key` stands for.
@@ -116,7 +116,7 @@ pub(super) struct LastKey(PathBuf);
 
 impl LastKey {
     pub(super) fn of_client(client: &str) -> Option<Self> {
-        Some(Self(state_home()?.join("gossip/mcp-clients").join(NodeId::from_name(client).to_string())))
+        Some(Self(home::state_folder()?.join("mcp-clients").join(NodeId::from_name(client).to_string())))
     }
 
     pub(super) fn get(&self) -> Option<String> {
@@ -130,11 +130,6 @@ impl LastKey {
             output::warn(&format!("unread messages will not carry over to a session with a new invite: {error}"));
         }
     }
-}
-
-fn state_home() -> Option<PathBuf> {
-    let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|folder| folder.is_absolute());
-    variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")))
 }
 
 /// Replaces a file of a folder atomically.

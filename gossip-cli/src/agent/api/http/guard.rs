@@ -1,5 +1,5 @@
 //! Access control for the listeners. File permissions protect the Unix socket. The full-access port requires the token,
-//! if one is set. The read-only port serves a few routes to anyone.
+//! which only `--insecure` agents can lack. The read-only port serves a few routes to anyone.
 //!
 //! TCP ports also guard against cross-site requests from web pages. They reject requests with an `Origin` header, which
 //! browsers add to all writes, and writes need a header that triggers a CORS preflight, which is never granted. To
@@ -8,6 +8,7 @@
 //! `Sec-Fetch-Site`, and no browser may consume the inbox.
 
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
@@ -31,6 +32,8 @@ pub(crate) const CARD: &str = "/.well-known/agent-card.json";
 const PUBLIC: [&str; 8] = ["/", "/metrics", "/v1/status", "/v1/info", "/v1/members", "/v1/rtt", "/openapi.json", CARD];
 /// The paths of the health probes. They reveal only the lifecycle phase, so both ports serve them without a token.
 const PROBES: [&str; 2] = ["/livez", "/readyz"];
+/// The paths that a generated token does not protect, so that scrapers and other agents need no access to its file.
+const PUBLISHED: [&str; 2] = ["/metrics", CARD];
 /// The header that marks a write without a JSON body. Its value does not matter.
 const MARK: HeaderName = HeaderName::from_static("x-gossip-request");
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -135,7 +138,8 @@ impl Refusal {
             Self::TooMany | Self::Overloaded => ("too many connections", "close some"),
             Self::Token => (
                 "the token is missing or incorrect",
-                "send `Authorization: Bearer TOKEN`; in a browser, enter the token as the password",
+                "send `Authorization: Bearer TOKEN`; in a browser, enter the token as the password, with any user name; \
+                 `gossip info` shows the file of a generated token as http_token_file",
             ),
             Self::ReadOnly => (
                 "this port only serves probes, metrics, status, members, the status page and the agent card",
@@ -159,6 +163,11 @@ pub(crate) struct Access {
 impl Access {
     pub(crate) fn set_token(&self, token: Option<Token>) {
         *self.token.write().unwrap_or_else(PoisonError::into_inner) = token;
+    }
+
+    pub(crate) fn generated_token_file(&self) -> Option<PathBuf> {
+        let token = self.token.read().unwrap_or_else(PoisonError::into_inner);
+        token.as_ref()?.generated_file().map(PathBuf::from)
     }
 
     pub(crate) fn count(&self, refusal: Refusal) -> u64 {
@@ -230,6 +239,9 @@ impl Guard {
 
     fn refusal(self, head: &Parts, token: Option<&Token>) -> Option<Refusal> {
         let (path, reads) = (head.uri.path(), matches!(head.method, Method::GET | Method::HEAD));
+        let is_published = reads && PUBLISHED.contains(&path);
+        let token =
+            token.filter(|token| !is_published || token.generated_file().is_none() || token.is_in(&head.headers));
         if self.is_socket() {
             None
         } else if head.headers.contains_key(ORIGIN)

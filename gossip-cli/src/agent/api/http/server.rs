@@ -3,12 +3,13 @@
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
+use std::os::unix::ffi::OsStrExt as _;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use hyper::header::{HeaderValue, IF_NONE_MATCH, WWW_AUTHENTICATE};
+use hyper::header::{HeaderName, HeaderValue, IF_NONE_MATCH, WWW_AUTHENTICATE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -157,12 +158,13 @@ async fn answer_requests(
         exchange.begin();
         async move {
             let card = (request.uri().path() == CARD).then(|| request.headers().get(IF_NONE_MATCH).cloned());
-            let mut answer = respond(state, guard, request, &exchange, &slot).await;
+            let mut answer = respond(Arc::clone(&state), guard, request, &exchange, &slot).await;
             if let Some(known) = card {
                 card::allow_caching(&mut answer, known.as_ref());
             }
             if answer.status() == StatusCode::UNAUTHORIZED {
                 answer.headers_mut().extend(CHALLENGES.map(|it| (WWW_AUTHENTICATE, HeaderValue::from_static(it))));
+                answer.headers_mut().extend(socket_header(&state, guard));
             }
             Ok::<_, Infallible>(answer.map(|body| Answered::new(body, exchange)))
         }
@@ -180,4 +182,13 @@ async fn answer_requests(
     if let Err(error) = result.and_then(|served| served.map_err(io::Error::other)) {
         tracing::debug!("a client's connection ended: {error}");
     }
+}
+
+/// Names the agent's socket to a local client that lacks the generated token. Its owner can ask there for the token's file.
+fn socket_header(state: &State, guard: Guard) -> Option<(HeaderName, HeaderValue)> {
+    if guard != Guard::Loopback || state.http_token_file().is_none() {
+        return None;
+    }
+    let socket = std::path::absolute(&state.socket).ok()?;
+    Some((HeaderName::from_static("gossip-socket"), HeaderValue::from_bytes(socket.as_os_str().as_bytes()).ok()?))
 }

@@ -35,7 +35,7 @@ impl Port {
             return Err(Failure::input(format!("{flag} {text}: not a loopback address")).hint(
                 "clients of this port can read and write everything, run tasks and stop the agent. To expose only \
                  metrics, the status page and the agent card, use --http-read-only. Otherwise, add \
-                 --http-allow-remote and --http-token-file",
+                 --http-allow-remote",
             ));
         }
         Ok(Some(addr))
@@ -109,7 +109,11 @@ impl HttpServers {
     /// Puts the token into effect and serves the new ports. Does not wait for the last answers of the old ones.
     pub(in crate::agent) fn apply(&mut self, listeners: HttpListeners, state: &Arc<State>) {
         let has_token = listeners.token.is_some();
+        let former_file = state.http_token_file();
         state.http.set_token(listeners.token);
+        if let Some(file) = state.http_token_file().filter(|file| Some(file) != former_file.as_ref()) {
+            tracing::info!("HTTP clients need the token in {file}; in a browser, enter it as the password");
+        }
         for (port, bound) in listeners.changed {
             state.set_http_addr(port, bound.as_ref().map(|(_, addr)| *addr));
             let new = bound.map(|(listener, addr)| {

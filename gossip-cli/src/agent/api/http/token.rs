@@ -1,6 +1,6 @@
 //! The authentication token of the full-access HTTP port.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -20,7 +20,11 @@ const SHORTEST: usize = 16;
 
 /// A secret that clients must send with each request.
 #[derive(Clone)]
-pub(in crate::agent) struct Token(Arc<Zeroizing<String>>);
+pub(in crate::agent) struct Token {
+    secret: Arc<Zeroizing<String>>,
+    /// The absolute path of the token, if the agent has generated it.
+    generated_file: Option<PathBuf>,
+}
 
 impl Token {
     /// Reads a file with one token. White space around it is ignored.
@@ -38,19 +42,28 @@ impl Token {
             let must = format!("must be one word of at least {SHORTEST} ASCII characters");
             return Err(Failure::input(format!("the token in {} {must}", path.display())).hint(CREATE));
         }
-        Ok(Self(Arc::new(Zeroizing::new(token.to_owned()))))
+        Ok(Self { secret: Arc::new(Zeroizing::new(token.to_owned())), generated_file: None })
+    }
+
+    pub(in crate::agent) fn read_generated(path: PathBuf) -> Result<Self, Failure> {
+        let token = Self::read(&path)?;
+        Ok(Self { generated_file: Some(path), ..token })
+    }
+
+    pub(crate) fn generated_file(&self) -> Option<&Path> {
+        self.generated_file.as_deref()
     }
 
     /// Whether the request has this token, as a bearer token or as the password of any user. The time of the comparison
     /// depends only on the lengths.
     pub(crate) fn is_in(&self, headers: &HeaderMap) -> bool {
-        offered(headers).is_some_and(|offered| offered.as_slice().ct_eq(self.0.as_bytes()).into())
+        offered(headers).is_some_and(|offered| offered.as_slice().ct_eq(self.secret.as_bytes()).into())
     }
 }
 
 impl PartialEq for Token {
     fn eq(&self, other: &Self) -> bool {
-        self.0.as_bytes().ct_eq(other.0.as_bytes()).into()
+        self.secret.as_bytes().ct_eq(other.secret.as_bytes()).into()
     }
 }
 

@@ -42,6 +42,7 @@ pub(crate) fn show(state: &State) -> Info {
             socket: state.socket.display().to_string(),
             http: state.http_addr(Port::Full).map(|addr| addr.to_string()),
             http_read_only: state.http_addr(Port::ReadOnly).map(|addr| addr.to_string()),
+            http_token_file: state.http_token_file(),
             data_dir: state.data_dir.as_ref().map(|dir| dir.display().to_string()),
             version: env!("CARGO_PKG_VERSION").into(),
             uptime_s: state.started.elapsed().as_secs(),
