@@ -1,5 +1,9 @@
 //! Text stays text, and bytes stay bytes: in the map, in files, in lists.
 
+use std::fs::File;
+use std::io::{BufReader, Read as _};
+use std::process::Stdio;
+
 use crate::sized;
 use crate::support::{Agent, Site, gossip};
 use gossip_conformance::child::child_command;
@@ -273,4 +277,48 @@ fn an_empty_environment_variable_counts_as_unset() {
         let said = run(variable);
         assert!(said.contains("no agent at /") && said.contains("gossip.sock"), "{variable}: {said}");
     }
+}
+
+/// Runs a command until it has shown `end` on a terminal, and returns all that it has shown.
+fn on_terminal(site: &Site, args: &[&str], end: &str, meanwhile: impl FnOnce()) -> String {
+    let pty = nix::pty::openpty(None, None).unwrap();
+    let mut child = crate::support::command(&[&["--socket", &site.arg("a.sock")], args].concat())
+        .stdin(Stdio::null())
+        .stdout(pty.slave.try_clone().unwrap())
+        .stderr(pty.slave)
+        .spawn()
+        .unwrap();
+    meanwhile();
+
+    let mut shown = Vec::new();
+    for byte in BufReader::new(File::from(pty.master)).bytes().map_while(Result::ok) {
+        shown.push(byte);
+        if shown.ends_with(end.as_bytes()) {
+            break;
+        }
+    }
+    child.kill().unwrap();
+    child.wait().unwrap();
+    String::from_utf8(shown).unwrap()
+}
+
+#[test]
+fn a_terminal_gets_control_characters_escaped_and_a_pipe_gets_the_bytes() {
+    const VALUE: &str = "\x1b]0;title\x07 gr\u{fc}n\tend";
+    const SHOWN: &str = "\\u{1b}]0;title\\u{7} gr\u{fc}n\tend";
+
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    agent.set("k", VALUE);
+    assert_eq!(agent.run(&["get", "k"]).ok().stdout, format!("{VALUE}\n"));
+    assert_eq!(on_terminal(&site, &["get", "k"], "\tend", || {}), SHOWN);
+
+    let mut task = String::new();
+    let worker = ["work", "--can", "echo", "--", "sh", "-c", r#"text=$(cat); echo "$text"; echo "$text" >&2"#];
+    let log = on_terminal(&site, &worker, "\tend", || {
+        task = agent.run(&["submit", "--can", "echo", "--text", VALUE]).ok().stdout;
+        assert_eq!(agent.run(&["task", "result", task.trim(), "--wait"]).ok().stdout, format!("{VALUE}\n"));
+    });
+    assert!(log.ends_with(SHOWN), "{log:?}");
+    assert!(on_terminal(&site, &["task", "result", task.trim()], "\tend", || {}).ends_with(SHOWN));
 }

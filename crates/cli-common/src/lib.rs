@@ -24,6 +24,8 @@ pub mod size;
 #[doc(hidden)]
 pub mod task;
 #[doc(hidden)]
+pub mod terminal;
+#[doc(hidden)]
 pub mod textfile;
 
 use gossip_api::change;

@@ -6,6 +6,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 
 use crate::exit::Failure;
+use crate::terminal;
 
 /// Prints one line.
 pub fn line(text: &str) -> Result<(), Failure> {
@@ -18,10 +19,12 @@ pub fn json(value: &impl Serialize) -> Result<(), Failure> {
     line(&printable_json(&text))
 }
 
-/// Prints bytes as they are. If the reader went away (`gossip list | head`), the program ends without an error message.
+/// Prints bytes as they are, except that a terminal gets control characters escaped. If the reader went away
+/// (`gossip list | head`), the program ends without an error message.
 pub fn bytes(bytes: &[u8]) -> Result<(), Failure> {
     let mut stdout = io::stdout().lock();
-    match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
+    let bytes = terminal::safe_for(&stdout, bytes);
+    match stdout.write_all(&bytes).and_then(|()| stdout.flush()) {
         Ok(()) => Ok(()),
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(Failure::reader_gone()),
         Err(error) => Err(Failure::failed(format!("cannot write to standard output: {error}"))),
@@ -45,12 +48,15 @@ impl Buffered {
 
 /// Prints a warning on standard error. Ignores errors, such as a closed standard error.
 pub fn warn(text: &str) {
-    let _ = writeln!(io::stderr(), "warning: {text}");
+    note(&format!("warning: {text}"));
 }
 
 /// Prints additional information on standard error. Ignores errors, such as a closed standard error.
 pub fn note(text: &str) {
-    let _ = writeln!(io::stderr(), "{text}");
+    let mut stderr = io::stderr();
+    let line = format!("{text}\n");
+    let bytes = terminal::safe_for(&stderr, line.as_bytes());
+    let _ = stderr.write_all(&bytes);
 }
 
 /// Prints rows under their column names, aligned, without lines. Columns named in `numbers` are right-aligned.

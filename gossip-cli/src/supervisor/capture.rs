@@ -1,6 +1,6 @@
 //! Runs a command with an input, a time limit and a limit for its output.
 
-use std::io;
+use std::io::{self, IsTerminal as _};
 use std::os::fd::AsFd;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -56,7 +56,7 @@ impl Capture {
     /// Starts a command. The future feeds it, and waits for its end.
     pub(crate) fn start(self, command: &Command) -> io::Result<(Control, impl Future<Output = Ended> + use<>)> {
         let stdout = if self.max_output.is_some() { Stdio::piped() } else { Stdio::null() };
-        let stderr = match self.keeps_errors || records::is_json() {
+        let stderr = match self.keeps_errors || records::is_json() || io::stderr().is_terminal() {
             true => Stdio::piped(),
             // The command would die of SIGPIPE.
             false if is_log_gone() => Stdio::null(),

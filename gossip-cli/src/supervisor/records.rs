@@ -2,10 +2,12 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use gossip_cli_common::terminal::Escaper;
 use serde_json::{Value, json};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
 
+use crate::output::printable_json;
 use crate::redact;
 
 /// Length from which a command's line is divided into several records.
@@ -30,7 +32,7 @@ pub(crate) fn record(level: &str, message: &str, mut fields: Value) -> String {
     fields["time"] = time.into();
     fields["level"] = level.into();
     fields["message"] = redact::key_lines(message).into();
-    format!("{fields}\n")
+    printable_json(&fields.to_string()) + "\n"
 }
 
 /// A warning in the format of the log.
@@ -39,17 +41,23 @@ pub(super) fn warning(message: &str) -> String {
 }
 
 /// Puts the standard error of one command into the format of the log.
-#[derive(Default)]
 pub(super) struct CommandLog {
     /// The line that has not ended yet.
     line: Vec<u8>,
+    escaper: Escaper,
+}
+
+impl Default for CommandLog {
+    fn default() -> Self {
+        Self { line: Vec::new(), escaper: Escaper::new(&std::io::stderr()) }
+    }
 }
 
 impl CommandLog {
     /// Takes the next output, and returns the bytes for the log.
     pub(super) fn push(&mut self, output: &[u8]) -> Vec<u8> {
         if !is_json() {
-            return output.to_vec();
+            return self.escaper.push(output);
         }
         let mut records = Vec::new();
         for &byte in output {
@@ -65,8 +73,11 @@ impl CommandLog {
         records
     }
 
-    /// Returns the record of the present line, unless that is empty.
+    /// Returns the bytes for the rest of the present line.
     pub(super) fn end_line(&mut self) -> Vec<u8> {
+        if !is_json() {
+            return self.escaper.finish();
+        }
         let line = std::mem::take(&mut self.line);
         if line.is_empty() {
             return line;
