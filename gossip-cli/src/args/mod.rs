@@ -177,7 +177,8 @@ Examples:
   gossip config check gossip.toml --json
 
 Exit code 0 means that the file is valid. The table compares it with the configuration of the agent at the
-socket, or with the defaults if no agent runs there.";
+socket, or with the defaults if no agent runs there. Warnings name what could prevent the next start, such as a network
+address without a key or a choice of storage.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {

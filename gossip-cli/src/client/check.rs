@@ -2,20 +2,23 @@
 
 use std::path::PathBuf;
 
-use gossip_api::current::GetConfig;
+use gossip_api::current::{GetConfig, GetInfo, GetKeyring};
 use serde_json::{Value, json};
 
 use super::http::Client;
 use super::reply::text;
+use crate::args::is_enabled;
 use crate::config::{self, Change, File};
 use crate::exit::{Code, Failure};
+use crate::mesh_error::parse_address;
 use crate::{agent, output, socket};
 
 /// Validates the file, and compares it with the agent at `socket`, or with the defaults if no agent runs.
 pub(crate) async fn check(file: PathBuf, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
     let mut wanted = config::load(&file)?;
     let socket = socket::find(socket)?;
-    let running = match Client::new(socket.clone()).call(&GetConfig).await {
+    let client = Client::new(socket.clone());
+    let running = match client.call(&GetConfig).await {
         Ok(answer) => Some(answer.typed),
         Err(failure) if failure.code == Code::NoAgent => None,
         Err(failure) => return Err(failure),
@@ -34,6 +37,9 @@ pub(crate) async fn check(file: PathBuf, socket: Option<PathBuf>, json: bool) ->
         if !is_fixed(key) {
             output::warn(&format!("{}: {key}: {reason}", file.display()));
         }
+    }
+    for refusal in refusals(&wanted, running.is_some().then_some(&client)).await? {
+        output::warn(&format!("{}: {refusal}", file.display()));
     }
 
     let changes = config::changes(&base, &to_json(&wanted)?);
@@ -67,6 +73,39 @@ pub(crate) async fn check(file: PathBuf, socket: Option<PathBuf>, json: bool) ->
         vec![change.key.clone(), shown(&change.from), shown(&change.to), applies(change).sentence().to_string()]
     };
     output::table(&["FIELD", "NOW", "FILE", "TAKES EFFECT"], &[], &changes.iter().map(row).collect::<Vec<_>>())
+}
+
+/// Returns the choices that an agent on a network may lack at its next start. They are not part of the file, so they are
+/// inferred from the running agent and from this command's environment.
+async fn refusals(file: &File, running: Option<&Client>) -> Result<Vec<&'static str>, Failure> {
+    const KEY: &str = "an agent on a network does not start without an invite, a keyring or GOSSIP_INSECURE=1";
+    const STORAGE: &str = "an agent on a network does not start without --data-dir or GOSSIP_IN_MEMORY=1";
+
+    let is_set = |variable| std::env::var_os(variable).is_some_and(|value| !value.is_empty());
+    let mut is_exposed = is_network(&file.agent.bind) || is_network(&file.agent.advertise);
+    let mut has_key = is_enabled("GOSSIP_INSECURE") || is_set("GOSSIP_INVITE") || is_set("GOSSIP_KEYRING");
+    let mut has_storage = is_enabled("GOSSIP_IN_MEMORY");
+
+    if let Some(client) = running {
+        let info = client.call(&GetInfo).await?;
+        // The key and directory of a loopback agent may be its defaults, which do not apply on a network.
+        if is_network(&info.bind) || info.addr.as_deref().is_some_and(is_network) {
+            // An agent of this version has already passed these checks.
+            is_exposed = info.version != env!("CARGO_PKG_VERSION");
+            has_key |= client.call(&GetKeyring).await.is_ok();
+            has_storage |= info.data_dir.is_some();
+        }
+    }
+    let missing = [(has_key, KEY), (has_storage, STORAGE)].into_iter().filter(|(has, _)| is_exposed && !has);
+    Ok(missing.map(|(_, refusal)| refusal).collect())
+}
+
+/// Whether other machines can reach an address. Names are not resolved, because the file may be for another machine.
+fn is_network(address: &str) -> bool {
+    match parse_address(address, "", 0) {
+        Ok(address) => !address.ip().to_canonical().is_loopback(),
+        Err(_) => !matches!(address.split(':').next(), Some("" | "localhost" | "lo" | "lo0")),
+    }
 }
 
 /// Time at which a change takes effect.

@@ -154,3 +154,23 @@ fn a_port_that_a_reload_opens_has_a_token() {
     agent.ready["http"] = agent.info()["http"].take();
     assert_eq!(agent.http_get("/v1/keys").status, 401);
 }
+
+#[test]
+fn config_check_names_the_choices_that_a_network_address_needs() {
+    let site = Site::new();
+    let missing = |bind: &str, unset: &[&str]| {
+        let file = site.file("other.toml", format!("agent.bind = '{bind}'"));
+        let mut check = command(&["--socket", &site.arg("a.sock"), "config", "check", &file]);
+        for variable in unset {
+            check.env_remove(variable);
+        }
+        let warnings = String::from_utf8(check.output().unwrap().stderr).unwrap();
+        OPT_OUTS.into_iter().filter(|variable| warnings.contains(variable)).collect::<Vec<_>>()
+    };
+    assert_eq!(missing("192.0.2.1", &OPT_OUTS), OPT_OUTS);
+    assert_eq!(missing("eth0:7001", &["GOSSIP_IN_MEMORY"]), ["GOSSIP_IN_MEMORY"]);
+    assert!(missing("127.0.0.1:0", &OPT_OUTS).is_empty() && missing("localhost", &OPT_OUTS).is_empty());
+
+    let _agent = start(&site, "a", &[]);
+    assert_eq!(missing("192.0.2.1", &OPT_OUTS), OPT_OUTS);
+}
