@@ -82,8 +82,8 @@ class AccessTest(Case):
 
         self.assertIn("--admin", await self.gossip(a, "invite", 2))
         plain = await self.gossip(None, "invite --new 127.0.0.1")
-        for invite, passed in ((dated, None), (plain, plain)):
-            with mock.patch.dict(os.environ, GOSSIP_INVITE=invite):
+        for invite, wish, passed in ((dated, "", None), (plain, "", None), (plain, "1", plain)):
+            with mock.patch.dict(os.environ, GOSSIP_INVITE=invite, GOSSIP_PASS_INVITE=wish):
                 self.assertEqual(environment_of_jobs().get("GOSSIP_INVITE"), passed)
 
     async def test_an_expulsion_closes_the_invite_of_an_earlier_machine_of_that_name(self) -> None:

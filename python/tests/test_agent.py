@@ -87,6 +87,10 @@ class AgentTest(Case):
         with self.assertRaisesRegex(AgentUnreachable, "closed"):
             await b.get("k")
 
+    async def test_an_empty_variable_founds_no_cluster(self) -> None:
+        with mock.patch.dict(os.environ, GOSSIP_INVITE=""), self.assertRaisesRegex(InvalidInput, "set but empty"):
+            Mesh.join(bind=LOOPBACK)
+
     async def test_a_child_without_the_invite_founds_no_cluster_of_its_own(self) -> None:
         withheld = mock.patch.dict(os.environ, GOSSIP_INVITE="", GOSSIP_INVITE_WITHHELD="1")
         with withheld, self.assertRaisesRegex(InvalidInput, "does not pass GOSSIP_INVITE"):

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import logging
 import os
 import re
 import socket
@@ -12,11 +11,8 @@ from urllib.parse import urlsplit
 
 from .errors import from_agent
 
-log = logging.getLogger("gossip_mesh")
-
 _DEFAULT_PORT = 7946
 _CONTACT = 3
-_TICKET = 4
 # Addresses for documentation (RFC 5737, RFC 3849), used to find the default routes.
 _NOWHERE = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 
@@ -38,13 +34,11 @@ def contacts_of(invite: str) -> list[str]:
 
 
 def environment_of_jobs() -> dict[str, str]:
-    """Withholds an admin's invite, as `gossip work` does. Released programs may rely on getting any other invite."""
+    """Withholds the invite, as `gossip work` does, because it gives access to the whole cluster."""
     environment = dict(os.environ)
-    is_wanted = environment.get("GOSSIP_PASS_INVITE") in ("1", "true")
-    with contextlib.suppress(ValueError, IndexError):
-        if _fields(environment.get("GOSSIP_INVITE", ""), _TICKET) and not is_wanted:
-            del environment["GOSSIP_INVITE"]
-            environment["GOSSIP_INVITE_WITHHELD"] = "1"
+    if environment.get("GOSSIP_INVITE") and environment.get("GOSSIP_PASS_INVITE") not in ("1", "true"):
+        del environment["GOSSIP_INVITE"]
+        environment["GOSSIP_INVITE_WITHHELD"] = "1"
     return environment
 
 
@@ -78,8 +72,6 @@ def kept_invite(options: dict[str, str]) -> Path | None:
 
 def found(binary: str, options: dict[str, str]) -> str:
     """Returns an invite whose contact is this machine, and sets the port of `bind`. A data directory keeps it."""
-    if os.environ.get("GOSSIP_INVITE") == "":
-        log.warning("GOSSIP_INVITE is set but empty, so this member forms its own cluster")
     kept = kept_invite(options)
     if kept and kept.exists():
         return kept.read_text()
