@@ -12,4 +12,5 @@ USER 10001:10001
 ENV GOSSIP_SOCKET=/run/gossip/gossip.sock
 EXPOSE 7946/udp 7946/tcp
 ENTRYPOINT ["/usr/bin/gossip"]
+# Pass the invite in GOSSIP_INVITE. On an autoscaled machine, replace --data-dir with --in-memory.
 CMD ["agent", "--sealed-only", "--data-dir=/var/lib/gossip"]

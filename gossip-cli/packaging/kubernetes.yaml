@@ -63,6 +63,7 @@ spec:
             # Probes come to the address of the pod, and `kubectl port-forward` to its loopback address.
             - "--http-read-only=[::]"
             - --invite-file=/etc/gossip/invite
+            # Autoscaled workers belong in a Deployment, with --in-memory instead.
             - --data-dir=/var/lib/gossip
             - --committee=gossip-0,gossip-1,gossip-2
             - --socket-mode=660
