@@ -159,7 +159,6 @@ fn each_link_leads_to_a_file_and_a_heading() {
         "benches/README.md",
         "crates/sim/tests/counts.md",
         "examples/README.md",
-        "gossip-cli/tests/mixed_versions/differential/README.md",
     ];
 
     let mut broken = Vec::new();

@@ -1,4 +1,4 @@
-"""The examples and the manual's first program run as they are printed."""
+"""The examples run, and the manual prints the first one unchanged."""
 
 import importlib.util
 import re
@@ -18,13 +18,10 @@ class ExampleTest(Case):
         self.assertEqual(program.returncode, 0, errors.decode())
         return output.decode()
 
-    async def test_the_first_program_runs_in_two_processes(self) -> None:
-        await (await self.member("gone")).close()
+    def test_the_first_program_of_the_pages_is_the_example(self) -> None:
         for page in (PACKAGE / "README.md", PACKAGE.parent / "docs/python.md"):
             source = re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)[0]
             self.assertEqual(source, (PACKAGE / "examples/first.py").read_text().split('"""\n\n', 1)[1])
-        for program in [await self.program(source) for _ in range(2)]:
-            self.assertRegex(await self.line(program), "^.+ has read 11 characters$")
 
     @unittest.skipUnless(LONG, "long")
     async def test_two_agents_review_each_other(self) -> None:

@@ -1,4 +1,4 @@
-"""The recipes of the manual run as they are printed."""
+"""The recipes of the manual run as they are printed. GOSSIP_MANUAL selects a folder with the pages of a release."""
 
 import ast
 import asyncio
@@ -6,6 +6,7 @@ import contextlib
 import inspect
 import io
 import logging
+import os
 import re
 import sys
 import time
@@ -20,7 +21,7 @@ from gossip_mesh import TaskFailed, call
 
 from .support import Case, eventually, soon
 
-DOCS = Path(__file__).parents[2] / "docs"
+DOCS = Path(os.environ.get("GOSSIP_MANUAL", Path(__file__).parents[2])) / "docs"
 
 
 def recipes(page: str) -> list[str]:
@@ -48,6 +49,11 @@ class ManualTest(Case):
                 if inspect.isawaitable(running := eval(code, names)):
                     await soon(running)
         return names
+
+    async def test_the_first_program_runs_in_two_processes(self) -> None:
+        await (await self.member("gone")).close()
+        for program in [await self.program(recipes("python.md")[0]) for _ in range(2)]:
+            self.assertRegex(await self.line(program), "^.+ has read 11 characters$")
 
     async def test_the_recipes_of_the_package(self) -> None:
         mesh = await self.member("a", tags={"role": "judge"})

@@ -5,16 +5,16 @@
 
 use std::fs;
 
-const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
-const COUNTS: &str = "crates/sim/tests/counts.md";
-const DIFFERENCES: &str = "gossip-cli/tests/mixed_versions/differential/README.md";
+const COUNTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/counts.md");
+/// Starts the part of the page that lists the counts which may exceed those of the last release.
+const ACCEPTED_HEADING: &str = "## Accepted increases";
 
 #[derive(Debug, PartialEq)]
 enum Verdict {
     Passed,
     /// The table has no row for the count.
     Unlisted,
-    /// The count is higher than in the last release, and that is not an accepted difference.
+    /// The count is higher than in the last release, and that is not an accepted increase.
     Worse,
     /// The table's current figure no longer describes the code.
     Outdated,
@@ -38,11 +38,11 @@ fn number(cell: &str) -> Option<u64> {
     cell.replace(' ', "").parse().ok()
 }
 
-/// Takes the text of the pages [`COUNTS`] and [`DIFFERENCES`].
-fn judge(table: &str, differences: &str, name: &str, count: u64) -> Verdict {
+/// Takes the text of [`COUNTS`] before and after [`ACCEPTED_HEADING`].
+fn judge(table: &str, increases: &str, name: &str, count: u64) -> Verdict {
     let figures = row(table, name).and_then(|cells| Some((number(cells.get(1)?)?, number(cells.get(2)?)?)));
     let Some((released, current)) = figures else { return Verdict::Unlisted };
-    let accepted = row(differences, name).and_then(|cells| number(cells.get(1)?));
+    let accepted = row(increases, name).and_then(|cells| number(cells.get(1)?));
     let limit = released.max(accepted.unwrap_or(0));
 
     if count > limit + noise(limit) {
@@ -56,13 +56,12 @@ fn judge(table: &str, differences: &str, name: &str, count: u64) -> Verdict {
 
 /// Prints the counts, and fails if one has risen since the last release or differs from the published figure.
 pub(crate) fn check(counts: &[(&str, u64)]) {
-    let read = |page: &str| fs::read_to_string(format!("{REPOSITORY}/{page}")).unwrap();
-    let table = read(COUNTS);
-    let differences = read(DIFFERENCES);
+    let page = fs::read_to_string(COUNTS).unwrap();
+    let (table, increases) = page.split_once(ACCEPTED_HEADING).expect("the page has the heading");
 
     let mut failures = Vec::new();
     for &(name, count) in counts {
-        let verdict = judge(&table, &differences, name, count);
+        let verdict = judge(table, increases, name, count);
         println!("{name:<44} {count:>8}  {verdict:?}");
         if verdict != Verdict::Passed {
             failures.push(format!("{name} = {count}: {verdict:?}"));
@@ -70,7 +69,7 @@ pub(crate) fn check(counts: &[(&str, u64)]) {
     }
     assert!(
         failures.is_empty(),
-        "{}\nUpdate the table in {COUNTS}. A rise also needs an accepted difference in {DIFFERENCES}.",
+        "{}\nUpdate the table in {COUNTS}. A rise also needs a row under `{ACCEPTED_HEADING}`.",
         failures.join("\n")
     );
 }
@@ -78,7 +77,7 @@ pub(crate) fn check(counts: &[(&str, u64)]) {
 #[test]
 fn a_count_may_rise_only_as_far_as_the_manual_accepts() {
     let table = "| `returns` | Meaning. | 100 | 144 |\n| `losses` | Meaning. | 0 | 0 |";
-    let accepted = "| `returns` | 0.1.6 | `144` | Reason. |";
+    let accepted = "| `returns` | 0.1.8 | `144` | Reason. |";
     assert_eq!(judge(table, "", "returns", 144), Verdict::Worse);
     assert_eq!(judge(table, accepted, "returns", 156), Verdict::Passed);
     assert_eq!(judge(table, accepted, "returns", 157), Verdict::Worse);

@@ -4,7 +4,7 @@ use std::process::{Child, Command, Stdio};
 
 use gossip_conformance::child::child_command;
 
-use crate::support::{Agent, Site, poll_until};
+use crate::support::{Agent, Site};
 
 /// An agent with a data directory, and the clients that run in the background.
 pub(super) struct Host {
@@ -39,20 +39,6 @@ impl Host {
 
     pub(super) fn spawn(&mut self, args: &[&str]) {
         self.clients.push(self.command(args).stdout(Stdio::null()).spawn().unwrap());
-    }
-
-    pub(super) fn exit_code(&self, args: &[&str]) -> i32 {
-        self.command(args).output().unwrap().status.code().unwrap_or(-1)
-    }
-
-    /// Repeats an idempotent command until it succeeds, because its own timeout may be too short for a busy machine.
-    #[track_caller]
-    pub(super) fn retry(&self, args: &[&str]) -> String {
-        let ended = poll_until(|| {
-            let ended = self.command(args).output().unwrap();
-            if ended.status.success() { Ok(ended.stdout) } else { Err((&self.agent.name, args, ended)) }
-        });
-        String::from_utf8(ended.unwrap()).unwrap().trim().into()
     }
 }
 
