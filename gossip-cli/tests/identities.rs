@@ -54,6 +54,31 @@ fn a_running_cluster_gets_key_pairs_and_denies_a_member() {
 }
 
 #[test]
+fn a_reload_cannot_remove_the_last_rule_but_a_restart_can() {
+    let site = Site::new();
+    gossip(&["keygen", &site.arg("ring")]).ok();
+    let id = key_pair(&site, "a.id");
+    let (ring, own, members) = (site.arg("ring"), site.arg("a.id"), site.file("members", "unsigned\n"));
+    let options = ["--keyring", &ring, "--identity", &own, "--members", &members];
+    let agent = site.start("a", &options);
+    let reload = |text: &str| {
+        site.file("members", text);
+        agent.run(&["reload"])
+    };
+
+    // Adding key pairs to a running cluster ends with an empty file.
+    reload("").ok();
+    for rule in [format!("allow {id}\n"), format!("admit {id}\n"), format!("# old\rdeny {}\r", "0".repeat(32))] {
+        reload(&rule).ok();
+        for without_rules in ["", "# members\n", "unsigned\n"] {
+            reload(without_rules).refused(2, &["admit everyone", "restart"]);
+        }
+    }
+    agent.kill();
+    site.start("a", &options);
+}
+
+#[test]
 fn a_pass_lets_a_member_in_that_no_file_names() {
     let site = Site::unlabelled();
     gossip(&["keygen", &site.arg("ring")]).ok();

@@ -4,6 +4,7 @@ use gossip_core::{KeyPair, Roster};
 use gossip_mesh::Mesh;
 
 use crate::config::Change;
+use crate::exit::Failure;
 
 pub(super) struct Signing {
     pub(super) key: KeyPair,
@@ -11,6 +12,15 @@ pub(super) struct Signing {
 }
 
 impl Signing {
+    /// Rejects a members file that has lost all its rules, which is how a failed deployment leaves it.
+    pub(super) fn check_replacement(&self, roster: &Roster) -> Result<(), Failure> {
+        if self.roster.has_rules() && !roster.has_rules() {
+            let message = "the members file has lost all `allow`, `admit` and `deny` lines, so it would admit everyone";
+            return Err(Failure::input(message).hint("restore the file, or restart the agent if this is intended"));
+        }
+        Ok(())
+    }
+
     /// Takes the files of a reload. Adds to the changes that took effect, and to those that are `left` for a restart.
     pub(super) fn reload(&mut self, new: Self, mesh: &Mesh, changed: &mut Vec<Change>, left: &mut Vec<Change>) {
         let from = describe(&self.key);

@@ -33,7 +33,9 @@ impl Roster {
     /// Returns an error with the number of the invalid line.
     pub fn parse(text: &str) -> Result<Self, RosterError> {
         let mut roster = Self::default();
-        for (number, line) in (1..).zip(text.lines()) {
+        // A lone CR ends a line too. Otherwise a leading comment would hide all rules, and admit everyone.
+        let lines = text.lines().flat_map(|line| line.split('\r'));
+        for (number, line) in (1..).zip(lines) {
             let mut words = line.split('#').next().unwrap_or_default().split_whitespace();
             let Some(first) = words.next() else { continue };
             let id = words.next().map(str::parse);
@@ -51,6 +53,11 @@ impl Roster {
     /// Returns whether members without a key pair are also accepted.
     pub fn takes_unsigned(&self) -> bool {
         self.unsigned
+    }
+
+    /// Returns whether there is an `allow`, `admit` or `deny` line. Without one, every key pair is accepted.
+    pub fn has_rules(&self) -> bool {
+        !(self.allowed.is_empty() && self.admitting.is_empty() && self.denied.is_empty())
     }
 
     /// Returns whether a member with a key pair is accepted without a certificate.
@@ -102,6 +109,7 @@ mod tests {
         assert_eq!(admits(""), [true; 3]);
         assert_eq!(admits(&format!("# gone\ndeny {a}")), [false, true, true]);
         assert_eq!(admits(&format!("allow {a} # web-1\nallow {b}\n\ndeny {b}")), [true, false, false]);
+        assert_eq!(admits(&format!("# web\rallow {a}\r\nallow {b}\r")), [true, true, false]);
         assert_eq!(admits(&format!("admit {a}")), [false; 3]);
         let roster = Roster::parse(&format!("admit {a}\ndeny {b}")).unwrap();
         assert_eq!([(c, a), (c, b), (b, a)].map(|(id, by)| roster.takes_pass(id, by)), [true, false, false]);
