@@ -1,12 +1,11 @@
 //! Failures of commands: an exit code, an error message and a hint for the user.
 
 use std::fmt::Display;
-use std::io::Write as _;
 use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
-use crate::redact;
+use crate::{output, redact};
 
 /// Exit codes. Scripts rely on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -271,8 +270,7 @@ impl Failure {
                 None => format!("error: {}", self.message),
             }
         };
-        // If standard error is closed, nobody is left to read the message.
-        let _ = writeln!(std::io::stderr(), "{}", redact::key_lines(&text));
+        output::note(&redact::key_lines(&text));
         ExitCode::from(self.code.number())
     }
 }
