@@ -110,7 +110,8 @@ impl<'a, P: Address> Log<'a, P> {
                 let obstacle = crate::loopback::obstacle(self.bound, std::slice::from_ref(contact));
                 let hint = obstacle.as_deref().unwrap_or(
                     "check that a member with the same --cluster label and --keyring runs there, and that no firewall \
-                     blocks UDP; a contact that has reached membership.max_members does not answer either",
+                     blocks UDP; an agent answers a member without a key only if it has --insecure, even on loopback; \
+                     a contact that has reached membership.max_members does not answer either",
                 );
                 warn!("no answer from the contact (seed node) {contact}, retrying: {hint}");
             }
