@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use gossip_mesh::queries::Query;
 use gossip_mesh::testing::Network;
-use gossip_mesh::{Bytes, ErrorKind};
+use gossip_mesh::{Bytes, Cause, ErrorKind};
 
 use crate::S;
 
@@ -35,6 +35,7 @@ fn a_request_gets_its_answer_or_the_reason_why_there_is_none() {
         ] {
             let error = a.request(member, name, "").await.unwrap_err();
             assert!(error.kind == kind && error.message.contains(word), "{name}: {error:?}");
+            assert_eq!(error.cause == Some(Cause::Unconfirmed), name == "hang", "{name}");
         }
         b.stop_serving("echo");
         assert_eq!(a.request("b", "echo", "").await.unwrap_err().kind, ErrorKind::NotFound);
@@ -78,6 +79,26 @@ fn a_query_asks_the_members_with_its_tags() {
         }
         answers.sort();
         assert_eq!((replies.asked(), answers), (3, vec![("b".into(), "1".into()), ("c".into(), "1".into())]));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_silent_member_is_reported_as_unconfirmed() {
+    Network::check(1, async |net| {
+        let [a, b, c] = net.start(["a", "b", "c"]).await?;
+        b.serve("load", |_| async { Ok("1") })?;
+        net.crash(&c).await;
+
+        let mut replies = a.query(Query::new("load", ""))?;
+        let request = a.request_with("c", Query::new("load", "").timeout(60 * S)).await;
+        assert_eq!(request.unwrap_err().cause, Some(Cause::Unconfirmed));
+        let mut answers = Vec::new();
+        while let Some(answer) = replies.next().await {
+            answers.push((answer.from, answer.output.map_err(|error| (error.kind, error.cause))));
+        }
+        let silence = (ErrorKind::Timeout, Some(Cause::Unconfirmed));
+        assert_eq!(answers, [("b".into(), Ok("1".into())), ("c".into(), Err(silence))]);
         Ok(())
     });
 }

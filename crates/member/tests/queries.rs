@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::reserved::topic;
-use gossip_core::{Instant, Node};
+use gossip_core::{Instant, Node, NodeId};
 use gossip_member::Output;
 use gossip_member::query::{AskError, Counts, Dropped, Limits, News, Queries, Query, Question, Reply};
 use gossip_sim::world::{Application, World};
@@ -15,13 +15,16 @@ struct Cluster {
     world: World,
     replies: Vec<Reply>,
     ends: Vec<Counts>,
+    silent: Vec<NodeId>,
     /// Questions whose handler runs, and their member.
     hanging: Vec<(usize, Question)>,
 }
 
 impl Cluster {
     fn new(members: usize) -> Self {
-        let mut cluster = Self { world: World::new(1), replies: Vec::new(), ends: Vec::new(), hanging: Vec::new() };
+        let world = World::new(1);
+        let mut cluster =
+            Self { world, replies: Vec::new(), ends: Vec::new(), silent: Vec::new(), hanging: Vec::new() };
         for member in 0..members {
             let mut settings = cluster.world.settings(member);
             settings.profile.tags = [("half".to_owned(), (member % 2).to_string())].into();
@@ -63,7 +66,10 @@ impl Application for Cluster {
                     services.queries().answer(node, now, question, Ok(output));
                 }
                 News::Reply { reply, .. } => self.replies.push(reply),
-                News::Ended { counts, .. } => self.ends.push(counts),
+                News::Ended { counts, silent, .. } => {
+                    self.ends.push(counts);
+                    self.silent.extend(silent);
+                }
                 other => panic!("{other:?}"),
             });
         }
@@ -108,10 +114,52 @@ fn a_query_ends_at_its_deadline_and_later_replies_are_dropped() {
     assert_eq!(cluster.ends, []);
     cluster.run(S);
     assert_eq!(cluster.ends, [counts(2, 2)]);
+    assert_eq!(cluster.silent.len(), 2);
     let (member, question) = cluster.hanging.pop().unwrap();
     cluster.with(member, |queries, node, now| queries.answer(node, now, question, Ok(Vec::new())));
     cluster.run(S);
     assert_eq!((cluster.replies.len(), cluster.dropped(0, Dropped::Unasked)), (2, 1));
+}
+
+#[test]
+fn a_crashed_member_is_silent_but_a_bare_node_is_not() {
+    let mut cluster = Cluster::new(4);
+    cluster.with(2, |_, node, now| node.set_metadata(now, br#"{"v":1,"n":"bare"}"#)).unwrap();
+    cluster.run(5 * S);
+    let crashed = cluster.world.id(1);
+    cluster.world.crash(1);
+    cluster.world.crash(2);
+    cluster.ask(query("echo")).unwrap();
+    cluster.run(21 * S);
+    assert_eq!((cluster.ends[0].answered, cluster.silent), (2, vec![crashed]));
+}
+
+#[test]
+fn a_member_that_leaves_meanwhile_is_not_silent_even_if_it_returns() {
+    let mut cluster = Cluster::new(2);
+    cluster.ask(Query { tags: [("half".into(), "1".into())].into(), ..query("hang") }).unwrap();
+    cluster.run(S);
+    cluster.with(1, |_, node, now| node.leave(now));
+    cluster.run(5 * S);
+    cluster.world.crash(1);
+    let settings = cluster.world.settings(1);
+    cluster.world.start(1, settings, [0]);
+    cluster.run(15 * S);
+    assert_eq!(cluster.with(0, |_, node, _| node.members().live()), 2);
+    assert_eq!((cluster.ends, cluster.silent), (vec![counts(1, 1)], vec![]));
+}
+
+#[test]
+fn a_draining_member_does_not_fail_a_query() {
+    let mut cluster = Cluster::new(2);
+    // The running handler keeps the member draining.
+    cluster.ask(query("hang")).unwrap();
+    cluster.run(S);
+    cluster.world.stop(1);
+    cluster.ask(query("echo")).unwrap();
+    cluster.run(S);
+    assert_eq!(cluster.ends, [Counts { answered: 1, ..counts(2, 2) }]);
+    assert!(!cluster.replies.iter().any(|reply| matches!(reply, Reply::Failed(_))));
 }
 
 #[test]
@@ -169,6 +217,7 @@ fn a_request_goes_to_one_member_and_ends_when_it_cannot_arrive() {
     assert_eq!(request(&mut cluster, "echo"), [Reply::Answer(b"abab".into())]);
     assert_eq!(request(&mut cluster, "other"), [Reply::NoHandler]);
     cluster.world.crash(1);
-    assert!(matches!(&request(&mut cluster, "echo")[..], [Reply::Failed(why)] if why.contains("not delivered")));
+    assert!(matches!(&request(&mut cluster, "echo")[..], [Reply::Failed(why)] if why.contains("may not have")));
+    assert_eq!(cluster.silent, [to]);
     assert!(cluster.ends.len() == 3 && cluster.ends.iter().all(|counts| counts.asked == 1));
 }

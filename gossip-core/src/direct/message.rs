@@ -55,6 +55,13 @@ pub enum Undelivered {
     NotSaved,
 }
 
+impl Undelivered {
+    /// Whether the receiver may have the message, so that sending it again may deliver it twice.
+    pub fn may_have_arrived(self) -> bool {
+        self != Self::InboxFull
+    }
+}
+
 impl fmt::Display for Undelivered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

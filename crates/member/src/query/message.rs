@@ -67,6 +67,10 @@ impl Header {
     }
 }
 
+/// The reason with which a draining member rejects a query. It is part of the wire format, because the sender does not
+/// count this reply as a failure.
+pub(super) const STOPPING: &str = "the member is stopping";
+
 /// Returns the maximum size of a response, in bytes.
 pub fn max_answer<P: Peer>(node: &Node<P>) -> usize {
     node.directs().max_len().saturating_sub(REPLY_OVERHEAD)
