@@ -109,7 +109,7 @@ fn a_member_that_is_gone_is_why_a_message_is_not_delivered() {
     a.run_with_input(&["send", "c"], "x").refused(1, &["not delivered to c", "has left"]);
 
     b.kill();
-    a.run_with_input(&["send", "b"], "x").refused(1, &["not delivered to b", "did not answer", "hint"]);
+    a.run_with_input(&["send", "b"], "x").refused(4, &["was not confirmed", "did not answer", "hint"]);
     let info = a.info();
     assert_eq!((&info["stats"]["direct_failed"], &info["direct"]["pending"]), (&1.into(), &0.into()));
 }

@@ -16,6 +16,7 @@ use crate::agent::api::http::request::bytes;
 use crate::agent::api::http::stream::{self, Sender, Stream};
 use crate::agent::api::names::{member_named, name_of};
 use crate::agent::api::state::State;
+use crate::exit::Failure;
 use crate::profile::parse_tags;
 use crate::{digits, task};
 
@@ -32,7 +33,7 @@ pub(crate) async fn send(
     let (name, id) = member_named(state, &to)?;
     let data = bytes("data", data, data_hex)?;
     let sending = state.handle.send_to(id, inbox::PORT, &data).map_err(|failure| undelivered(&name, failure))?;
-    sending.await.map_err(|failure| undelivered(&name, failure))?;
+    sending.await.map_err(|failure| unacknowledged(&name, failure))?;
     Ok(Delivered { to: name, id: id.to_string(), delivered: true })
 }
 
@@ -94,6 +95,20 @@ fn replied(from: String, reply: Reply) -> QueryLine {
     }
 }
 
+/// The error for a message that was sent, but not acknowledged.
+fn unacknowledged(name: &str, failure: SendFailure) -> ApiError {
+    let hint = match failure {
+        SendFailure::Undelivered(reason) if !reason.may_have_arrived() => return undelivered(name, failure),
+        SendFailure::Undelivered(Undelivered::NotSaved) => {
+            "the recipient may still read the message, but a crash would lose it; `gossip status` on that member shows \
+             the state of its disk"
+        }
+        _ => "the message may have arrived anyway, so sending it again may deliver it twice",
+    };
+    Failure::unacknowledged(format!("delivery to {name} was not confirmed: {failure}")).hint(hint).into()
+}
+
+/// The error for a message that has certainly not reached the inbox.
 fn undelivered(name: &str, failure: SendFailure) -> ApiError {
     let message = format!("not delivered to {name}: {failure}");
     match failure {
@@ -112,14 +127,6 @@ fn undelivered(name: &str, failure: SendFailure) -> ApiError {
         SendFailure::Undelivered(Undelivered::InboxFull) => ApiError::failed(message).hint(
             "run `gossip inbox` on that member to empty its inbox; `gossip status` on that member shows whether its \
              disk is full",
-        ),
-        SendFailure::Undelivered(Undelivered::NotSaved) => ApiError::failed(message).hint(
-            "the recipient may still read the message, but a crash would lose it; `gossip status` on that member \
-             shows the state of its disk",
-        ),
-        SendFailure::Undelivered(_) | SendFailure::Missed => ApiError::failed(message).hint(
-            "the message may have arrived anyway: the acknowledgement may have been lost, or delayed beyond \
-             `direct.timeout`",
         ),
         _ => ApiError::failed(message),
     }
