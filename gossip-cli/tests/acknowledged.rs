@@ -104,13 +104,9 @@ fn what_makes_no_sense_is_refused() {
 }
 
 #[test]
-fn waiting_for_a_majority_succeeds_with_a_warning_in_a_minority() {
+fn a_minority_refuses_a_quorum_before_writing() {
     let site = Site::with_failure_detection();
     let a = site.start("a", &[]);
-    let write = |wait| a.run(&["set", "k", "v", "--wait", wait]).ok().stderr;
-    a.run(&["status", "--ready", "--timeout", "60s"]).ok();
-    assert_eq!(write("majority"), "");
-
     let peers = ["b", "c"].map(|name| site.start(name, &["--join", a.addr()]));
     a.wait_for_alive(&["a", "b", "c"]);
     drop(peers);
@@ -118,14 +114,19 @@ fn waiting_for_a_majority_succeeds_with_a_warning_in_a_minority() {
         a.poll("the failure", |agent| agent.status_of(name).filter(|status| status == "down"));
     }
     for wait in ["majority", "all"] {
-        let warning = write(wait);
-        assert!(warning.starts_with("warning: ") && warning.contains("--wait N"), "{warning}");
+        a.run(&["set", "k", "v", "--wait", wait]).refused(1, &["nothing was written"]);
     }
+    a.run(&["get", "k"]).refused(1, &["no key"]);
     assert_eq!(a.run(&["set", "k", "v"]).ok().stderr, "");
+
+    for name in ["b", "c"] {
+        a.run(&["force-leave", name]).ok();
+    }
+    a.run(&["set", "k", "v", "--wait", "majority"]).ok();
 }
 
 #[test]
-fn waiting_for_a_majority_warns_if_members_without_a_store_make_up_the_majority() {
+fn members_without_a_store_do_not_make_up_a_majority() {
     let site = Site::with_failure_detection();
     let a = site.start("a", &[]);
     let stores = ["b", "c"].map(|name| site.start(name, &["--join", a.addr()]));
@@ -133,23 +134,12 @@ fn waiting_for_a_majority_warns_if_members_without_a_store_make_up_the_majority(
     site.file("gossip.toml", format!("{config}\n[kv]\nenabled = false\n"));
     let _storeless = ["d", "e"].map(|name| site.start(name, &["--join", a.addr()]));
     a.wait_for_alive(&["a", "b", "c", "d", "e"]);
-    let write = || a.run(&["set", "k", "v", "--wait", "all", "--timeout", "60s"]).ok().stderr;
-    assert_eq!(write(), "");
+    let write = || a.run(&["set", "k", "v", "--wait", "all", "--timeout", "60s"]);
+    write().ok();
 
     drop(stores);
     for name in ["b", "c"] {
         a.poll("the failure", |agent| agent.status_of(name).filter(|status| status == "down"));
     }
-    let warning = write();
-    assert!(warning.contains("--wait N"), "{warning}");
-}
-
-#[test]
-fn waiting_for_a_majority_warns_before_the_agent_has_found_its_cluster() {
-    let site = Site::new();
-    let contact = site.start("a", &[]);
-    contact.signal(Signal::STOP);
-    let joiner = site.start("b", &["--join", contact.addr()]);
-    let warning = joiner.run(&["set", "k", "v", "--wait", "majority"]).ok().stderr;
-    assert!(warning.contains("--wait N"), "{warning}");
+    write().refused(1, &["nothing was written"]);
 }

@@ -176,6 +176,7 @@ fn a_message_is_any_bytes_of_a_file_or_of_standard_input() {
 fn a_publisher_that_is_alone_is_told_that_nobody_heard_it() {
     let site = Site::new();
     let agent = site.start("a", &[]);
+    agent.run(&["status", "--ready", "--timeout", "60s"]).ok();
     let events = agent.stream(&["events", "--only", "unacknowledged"]);
     events.next("the start", |line| line["event"] == "start");
     let ended = agent.run(&["--json", "publish", "t", "--text", "p", "--wait-coverage", "0.99"]);

@@ -234,3 +234,61 @@ fn a_large_cluster_is_asked_a_few_at_a_time() {
     let took = time_until_enough(&mut cluster, version);
     assert!(took <= 60, "{took} ms");
 }
+
+fn check(cluster: &mut Cluster, at: u64, quorum: Quorum) -> Result<usize, KvError> {
+    cluster.with(at, |node, now| node.kv_mut(now).check_await(quorum))
+}
+
+/// Separates nodes 1 and 2 from the others, and waits until both sides have noticed.
+fn split_off_two(count: u64) -> Cluster {
+    let mut cluster = Cluster::joined(count, &Config::local());
+    cluster.cut = |a, b| (a <= 2) != (b <= 2);
+    cluster.until(60, "both sides have noticed", |cluster| {
+        cluster.nodes.iter().all(|(at, node)| node.members().live() as u64 == if *at <= 2 { 2 } else { count - 2 })
+    });
+    cluster
+}
+
+#[test]
+fn only_the_larger_side_of_a_partition_has_a_quorum() {
+    let mut cluster = split_off_two(5);
+    for quorum in [Quorum::Majority, Quorum::All] {
+        assert_eq!(check(&mut cluster, 1, quorum), Err(KvError::TooFewMembers { others: 1 }), "{quorum:?}");
+        assert_eq!(check(&mut cluster, 3, quorum), Ok(2), "{quorum:?}");
+    }
+    assert_eq!(check(&mut cluster, 1, Quorum::Count(1)), Ok(1));
+}
+
+#[test]
+fn neither_half_of_an_even_split_has_a_quorum_until_the_other_is_removed() {
+    let mut cluster = split_off_two(4);
+    for at in [1, 3] {
+        for quorum in [Quorum::Majority, Quorum::All] {
+            assert_eq!(check(&mut cluster, at, quorum), Err(KvError::TooFewMembers { others: 1 }), "{quorum:?}");
+        }
+    }
+    cluster.with(1, |node, now| node.force_leave(now, id(4))).unwrap();
+    assert_eq!(check(&mut cluster, 1, Quorum::Majority), Ok(1));
+}
+
+#[test]
+fn a_majority_counts_crashed_members_until_they_are_written_off() {
+    let mut cluster = Cluster::joined(5, &Config::local());
+    cluster.tick = Duration::from_millis(10);
+    cluster.crash(4);
+    cluster.crash(5);
+    cluster.until(30, "both are down", |cluster| cluster.nodes[&1].members().live() == 3);
+    assert_eq!(check(&mut cluster, 1, Quorum::Majority), Ok(2));
+    cluster.run(130);
+    assert_eq!(check(&mut cluster, 1, Quorum::Majority), Ok(1));
+}
+
+#[test]
+fn members_that_leave_do_not_count() {
+    let mut cluster = Cluster::joined(4, &Config::local());
+    for at in 2..=4 {
+        cluster.with(at, |node, now| node.leave(now));
+    }
+    cluster.until(10, "all have left", |cluster| cluster.nodes[&1].members().live() == 1);
+    assert_eq!([Quorum::Majority, Quorum::All].map(|quorum| check(&mut cluster, 1, quorum)), [Ok(0), Ok(0)]);
+}

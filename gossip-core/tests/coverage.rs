@@ -207,3 +207,98 @@ fn probes_sample_how_many_members_have_the_messages_of_all() {
     cluster.run(310);
     assert_eq!(cluster.nodes[&1].broadcasts().coverage(), None, "that is long ago");
 }
+
+#[test]
+fn members_that_are_down_count_only_in_a_minority() {
+    let majority: fn(u64, u64) -> bool = |a, b| (a <= 3) != (b <= 3);
+    let minority: fn(u64, u64) -> bool = |a, b| (a <= 2) != (b <= 2);
+    for (cut, expected) in [(majority, (2, 2)), (minority, (1, 4))] {
+        let mut cluster = linked(5);
+        cluster.cut = cut;
+        // The first survey starts before the partition is detected, and the second one afterwards.
+        for _ in 0..2 {
+            let id = send(&mut cluster);
+            survey(&mut cluster, id, Survey::until(1.0).within(Duration::from_secs(60)));
+            cluster.until(60, "the survey has ended", |cluster| ended(cluster, id).is_some());
+            let (have, members) = expected;
+            assert_eq!(ended(&cluster, id), Some(Coverage { have, asked: members, members }));
+        }
+    }
+}
+
+/// Publishes a payload that is sent in parts, and starts a survey of it.
+fn survey_large(cluster: &mut Cluster, options: Survey) -> MessageId {
+    let id = cluster.with(1, |node, now| node.broadcasts_mut(now).send(b"t", &vec![7; 200_000])).unwrap();
+    survey(cluster, id, options);
+    id
+}
+
+fn has_received(cluster: &Cluster, at: u64) -> bool {
+    cluster.events[&at].iter().any(|event| matches!(event, Event::Broadcast(_)))
+}
+
+/// Lets node 3 receive manifests, but no parts.
+fn withhold_parts(cluster: &mut Cluster) {
+    cluster.diverted = |_, _, to, packet| {
+        to == 3 && section_sizes(packet).any(|(kind, _)| kind == tag::BODY_PART || kind == tag::BODY_SPAN)
+    };
+}
+
+#[test]
+fn a_large_message_is_covered_only_once_its_payload_has_arrived() {
+    // In the larger cluster, most members are not neighbours of the publisher.
+    for count in [3, 16] {
+        let mut cluster = linked(count);
+        withhold_parts(&mut cluster);
+        let id = survey_large(&mut cluster, Survey::until(1.0));
+        cluster.run(5);
+        let meanwhile = delivery(&cluster, id).coverage.unwrap();
+        assert_eq!((meanwhile.have as u64, ended(&cluster, id)), (count - 2, None));
+
+        cluster.diverted = |_, _, _, _| false;
+        cluster.until(60, "the survey has ended", |cluster| ended(cluster, id).is_some());
+        assert_eq!(ended(&cluster, id).map(|coverage| coverage.estimate()), Some(1.0));
+        assert!((2..=count).all(|at| has_received(&cluster, at)));
+    }
+}
+
+#[test]
+fn only_the_default_timeout_restarts_while_a_member_is_downloading() {
+    for (options, has_ended) in [(Survey::default(), false), (Survey::default().within(Duration::from_secs(10)), true)]
+    {
+        let mut cluster = linked(3);
+        withhold_parts(&mut cluster);
+        let id = survey_large(&mut cluster, options);
+        cluster.run(20);
+        assert_eq!(ended(&cluster, id).is_some(), has_ended);
+
+        cluster.tick = Duration::from_millis(10);
+        cluster.until(140, "the survey has ended", |cluster| ended(cluster, id).is_some());
+        assert_eq!(ended(&cluster, id).map(|coverage| coverage.have), Some(1));
+    }
+}
+
+#[test]
+fn a_member_that_filters_the_topic_needs_no_payload() {
+    let mut cluster = linked(4);
+    cluster.with(3, |node, now| node.broadcasts_mut(now).subscribe(b"other")).unwrap();
+    cluster.run(5);
+    let id = survey_large(&mut cluster, Survey::until(1.0));
+    cluster.run(3);
+    assert_eq!(ended(&cluster, id), Some(Coverage { have: 3, asked: 3, members: 3 }));
+    assert!(!has_received(&cluster, 3));
+}
+
+#[test]
+fn a_member_that_rejects_the_payload_does_not_count() {
+    let mut cluster = linked(2);
+    let mut small = Config::lan();
+    small.broadcast.bulk_bytes = 256 << 10;
+    cluster.start(3, 1, small);
+    cluster.with(3, |node, now| node.join(now, 1)).unwrap();
+    cluster.run(5);
+    let id = survey_large(&mut cluster, Survey::until(1.0));
+    cluster.until(20, "the survey has ended", |cluster| ended(cluster, id).is_some());
+    assert_eq!(ended(&cluster, id), Some(Coverage { have: 1, asked: 2, members: 2 }));
+    assert!(!has_received(&cluster, 3));
+}

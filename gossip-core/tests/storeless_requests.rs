@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use gossip_core::broadcast::{Coverage, Survey};
-use gossip_core::kv::{Quorum, Scope, Version};
+use gossip_core::kv::{KvError, Quorum, Scope, Version};
 use gossip_core::wire::{section_sizes, tag};
 use gossip_core::{Config, Event};
 
@@ -71,6 +71,30 @@ fn a_quorum_still_waits_for_a_store_that_does_not_respond() {
     cluster.paused.clear();
     cluster.run(10);
     assert_eq!([all, two].map(|version| count_acknowledgements(&cluster, version)), [1, 1]);
+}
+
+#[test]
+fn members_without_a_store_do_not_make_up_a_majority() {
+    let mut cluster = mixed_cluster(3, MINIMAL);
+    cluster.crash(2);
+    cluster.crash(3);
+    cluster.until(60, "both are down", |cluster| cluster.nodes[&1].members().live() as u64 == 1 + MINIMAL);
+    // The node finds out only during this wait that the remaining members have no store.
+    let version = write_and_await(&mut cluster, Quorum::All);
+    cluster.run(3);
+    assert_eq!(count_acknowledgements(&cluster, version), 0);
+    let refusal = cluster.with(1, |node, now| node.kv_mut(now).check_await(Quorum::All));
+    assert_eq!(refusal, Err(KvError::TooFewMembers { others: 0 }));
+}
+
+#[test]
+fn crashed_members_without_a_store_do_not_prevent_a_majority() {
+    let mut cluster = mixed_cluster(2, 3);
+    write_and_await(&mut cluster, Quorum::All);
+    cluster.run(2);
+    (3..=5).for_each(|at| cluster.crash(at));
+    cluster.until(60, "all three are down", |cluster| cluster.nodes[&1].members().live() == 2);
+    assert_eq!(cluster.with(1, |node, now| node.kv_mut(now).check_await(Quorum::Majority)), Ok(1));
 }
 
 #[test]

@@ -21,6 +21,8 @@ impl<P: Peer> Handle<P> {
     ///
     /// let version = cluster.with(|node, now| {
     ///     let mut kv = node.kv_mut(now);
+    ///     // In a minority, fail before anything is written.
+    ///     kv.check_await(Quorum::Majority)?;
     ///     let version = kv.set(Scope::Shared, b"color", b"blue")?;
     ///     kv.await_acks(version, Quorum::Majority)?;
     ///     Ok::<_, KvError>(version)

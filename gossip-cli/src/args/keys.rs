@@ -205,8 +205,8 @@ pub(crate) struct HowArgs {
 /// Options to wait for acknowledgements of other members.
 #[derive(Args, Debug)]
 pub(crate) struct WaitArgs {
-    /// Wait until N other members, all of them, or a majority of the live members (counting this one) have the
-    /// write. Prefer N, because `all` and `majority` also succeed on the smaller side of a partition
+    /// Wait until N other members, all live members, or a majority of the cluster (counting this one) have the
+    /// write. `all` and `majority` write nothing unless a majority of the cluster is alive
     #[arg(long, value_name = "N|all|majority", group = "waits", value_parser = quorum)]
     pub(crate) wait: Option<String>,
     /// Maximum time to wait, such as 500ms or 5s, up to 60s. Default: 10s

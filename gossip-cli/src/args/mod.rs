@@ -35,7 +35,7 @@ pub(crate) use direct::{InboxArgs, QueryArgs, ReachabilityArgs, SendArgs};
 pub(crate) use invite::{AdminArgs, ExpelArgs, InviteArgs, RevokeArgs};
 pub(crate) use keys::{
     DeleteArgs, DiffArgs, ElementsArgs, ExportArgs, GetArgs, HowArgs, ImportArgs, IncrArgs, ListArgs, ResolveArgs,
-    SetArgs, SetType, SiblingsArgs, WaitArgs, WatchArgs,
+    SetArgs, SetType, SiblingsArgs, WatchArgs,
 };
 pub(crate) use reference::{CompletionsArgs, ManArgs};
 pub(crate) use snapshot::SnapshotCommand;

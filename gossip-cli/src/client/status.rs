@@ -29,18 +29,6 @@ pub(super) async fn has_partial_view(client: &Client) -> bool {
     client.call(&GetStatus).await.is_ok_and(|health| has_problem(&health, Kind::PartialView))
 }
 
-/// Whether the agent can reach fewer than half of the members, or none of the others. An agent that has just started
-/// does not know the cluster's size, so it counts as cut off while it is alone and not ready.
-///
-/// `live_stores` is the number of live members that have a store. The others must not make up the majority.
-pub(super) async fn is_cut_off(client: &Client, live_stores: Option<usize>) -> bool {
-    let Ok(health) = client.call(&GetStatus).await else { return false };
-    let is_alone = health.members.alive == 1 && has_problem(&health, Kind::Joining);
-    let members = &health.members;
-    let has_few_stores = live_stores.is_some_and(|stores| stores < members.down.min(members.alive + members.suspect));
-    is_alone || has_few_stores || has_problem(&health, Kind::Minority) || has_problem(&health, Kind::Isolated)
-}
-
 fn has_problem(health: &Health, kind: Kind) -> bool {
     health.problems.iter().any(|problem| problem.kind == kind.name())
 }

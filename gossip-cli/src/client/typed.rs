@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::http::Client;
 use super::reply::text;
-use super::write::{acknowledged, change_key, set_key, warn_in_minority, written};
+use super::write::{acknowledged, change_key, set_key, written};
 use crate::args::{ElementsArgs, IncrArgs, SetType};
 use crate::change::{Both, Bytes, Change, Edit};
 use crate::exit::Failure;
@@ -22,9 +22,7 @@ pub(super) async fn incr(
         _ => None,
     });
     answer.show(json, |_| output::line(&text(&counter.map(plain).unwrap_or_default())))?;
-    acknowledged(&answer, json)?;
-    warn_in_minority(client, &how.wait, &answer).await;
-    Ok(())
+    acknowledged(&answer, json)
 }
 
 pub(super) async fn add(client: &Client, args: &ElementsArgs, json: bool) -> Result<(), Failure> {
@@ -42,7 +40,7 @@ fn elements(args: &ElementsArgs) -> Vec<Bytes> {
 async fn edit(client: &Client, args: &ElementsArgs, edit: Edit, json: bool) -> Result<(), Failure> {
     let of_set = if args.kind == "set" { Change::Set(edit) } else { Change::StrictSet(edit) };
     let change = change_key(set_key(&args.key, &args.how), Some(of_set), &args.field);
-    written(client, &client.call(&change).await?, &args.how.wait, json).await
+    written(&client.call(&change).await?, json)
 }
 
 /// Converts the argument of `set` to a change: to text or bytes, or to a value of the given type.

@@ -2,10 +2,8 @@
 
 use gossip_api::current::{Acks, ChangeKey, SetKey, Written, millis};
 
-use super::http::Client;
 use super::reply::Reply;
-use super::status;
-use crate::args::{HowArgs, WaitArgs};
+use crate::args::HowArgs;
 use crate::change::Change;
 use crate::exit::Failure;
 use crate::output;
@@ -24,28 +22,9 @@ pub(super) fn change_key(write: SetKey, change: Option<Change>, field: &[String]
 }
 
 /// Prints the version of a write, and its acknowledgements if the command waited for them.
-pub(super) async fn written(
-    client: &Client,
-    answer: &Reply<Written>,
-    wait: &WaitArgs,
-    json: bool,
-) -> Result<(), Failure> {
+pub(super) fn written(answer: &Reply<Written>, json: bool) -> Result<(), Failure> {
     answer.show(json, |written| output::line(&written.version))?;
-    acknowledged(answer, json)?;
-    warn_in_minority(client, wait, answer).await;
-    Ok(())
-}
-
-/// Warns if a successful wait for `majority` or `all` counted only the members on the smaller side of a partition.
-pub(super) async fn warn_in_minority(client: &Client, wait: &WaitArgs, answer: &Written) {
-    let Some(quorum @ ("majority" | "all")) = wait.wait.as_deref() else { return };
-    let stores = answer.acks.as_ref().map(|acks| 1 + acks.have.len() + acks.missing.len());
-    if status::is_cut_off(client, stores).await {
-        output::warn(&format!(
-            "this agent may be cut off from most of the cluster, and --wait {quorum} counts only live \
-             members; use --wait N to require N acknowledgements"
-        ));
-    }
+    acknowledged(answer, json)
 }
 
 /// Prints the acknowledgements of a write, if the command waited for them. Fails if there are too few.

@@ -11,7 +11,11 @@ use crate::{broadcast, protocol::Cx};
 impl<P: Peer> Node<P> {
     /// Returns a handle for publishing messages and managing subscriptions.
     pub fn broadcasts_mut(&mut self, now: Instant) -> BroadcastsMut<'_, P> {
-        BroadcastsMut::new(&mut self.broadcast, self.shared.cx(now), self.membership.accepts_commands())
+        #[cfg(feature = "kv")]
+        let is_searching = self.shared.table.live().len() <= 1 && self.kv.is_joining;
+        #[cfg(not(feature = "kv"))]
+        let is_searching = self.shared.table.live().len() <= 1 && self.membership.is_joining();
+        BroadcastsMut::new(&mut self.broadcast, &self.membership, self.shared.cx(now), is_searching)
     }
 
     /// Returns a read-only view of the broadcast protocol.

@@ -109,9 +109,9 @@ impl Client {
     /// The first call requests the acks. The wait ends after [`FOUNDING_ACK_TIMEOUT`] at the latest.
     fn awaits_founding_acks<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         if self.founding_ack_wait.is_none()
-            && node.members().live() > 1
+            && let stores @ 1.. = other_live_stores(node)
             && let Some(version) = node.kv().get(Scope::Shared, KEY).map(|entry| entry.version)
-            && node.kv_mut(now).await_acks(version, Quorum::All).is_ok()
+            && node.kv_mut(now).await_acks(version, Quorum::Count(stores)).is_ok()
         {
             self.founding_ack_wait =
                 Some(FoundingAckWait { key_version: version, deadline: now + FOUNDING_ACK_TIMEOUT });
@@ -124,4 +124,11 @@ impl Client {
         }
         self.founding_ack_wait.is_some()
     }
+}
+
+/// Returns how many other members are live and may have a key-value store.
+fn other_live_stores<P: Peer>(node: &Node<P>) -> usize {
+    let members = node.members();
+    let others = members.iter().filter(|member| member.status.is_live() && member.id != node.identity().id);
+    others.filter(|member| members.has_store(member.id)).count()
 }

@@ -29,6 +29,7 @@ mod tools;
 mod transport;
 mod wait;
 mod work;
+mod writes;
 
 use std::convert::Infallible;
 use std::path::PathBuf;

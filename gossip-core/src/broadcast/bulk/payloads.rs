@@ -24,6 +24,12 @@ impl<P: Peer> Broadcast<P> {
         if let Some(link) = row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get_mut(slot)) {
             link.heard = cx.now;
         }
+        if let (Section::Have(have), Some(_)) = (&section, row) {
+            let is_whole = |parts| have.ranges().next() == Some(0..parts);
+            if self.receipts.surveys.is_running(have.body) && self.bulk.parts(have.body).is_some_and(is_whole) {
+                self.receipts.surveys.handle_payload_receipt(cx.now, from.sender, have.body);
+            }
+        }
         self.bulk.handle(cx, from, section);
         self.report_complete(cx);
     }
@@ -48,6 +54,7 @@ impl<P: Peer> Broadcast<P> {
         let Ok(section) = streamed::Section::read(tag, body) else { return };
         if let streamed::Section::Status(Status::Confirmed | Status::Doubtful, ids) = section {
             self.bulk.handle_direct_confirmation(cx.now, row, ids.iter());
+            ids.iter().for_each(|short| self.receipts.surveys.handle_payload_receipt(cx.now, from.sender, short));
         }
         match (self.links.find(row), section) {
             (Some(slot), _) => self.handle_streamed_by_link(cx, from, slot, section),
@@ -213,6 +220,9 @@ impl<P: Peer> Broadcast<P> {
         }
         let mut lost = core::mem::take(&mut self.bulk.lost);
         sort(&mut lost);
+        for id in &lost {
+            self.record_lost_payload(*id);
+        }
         for run in lost.chunk_by(|a, b| a.origin() == b.origin() && b.sequence - a.sequence <= 1) {
             report_gap(cx, run[0].origin(), run[0].sequence, run[run.len() - 1].sequence);
         }

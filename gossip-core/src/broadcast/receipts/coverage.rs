@@ -11,18 +11,32 @@ const MIN_SURVEYED: usize = 32;
 /// Maximum number of members that a survey samples.
 pub(crate) const MAX_SURVEYED: usize = 1024;
 
-/// The result of a survey: how many of the sampled members have the message.
+/// The result of a survey: how many of the sampled members have the message, including all of a large payload.
+///
+/// Members that are down are ignored while the live ones are a majority of the cluster. Otherwise this node may be the
+/// one that is partitioned, so they count as members that do not have the message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     /// Number of sampled members that confirmed the message. Members that did not respond count as not having it.
     pub have: usize,
     /// The sample size, excluding members that failed or left before confirming the message.
     pub asked: usize,
-    /// Number of other live members known to this node. If there are none, coverage is complete.
+    /// Number of other members that count. If there are none, coverage is complete.
     pub members: usize,
 }
 
 impl Coverage {
+    /// Returns the coverage for a sample that was drawn from `live` other members.
+    pub(super) fn of_sample(have: usize, asked: usize, live: usize, unreachable: usize) -> Self {
+        let has_majority = live >= unreachable;
+        if has_majority {
+            return Self { have, asked, members: live };
+        }
+        // The unreachable members are sampled at the same rate as the live ones.
+        let silent = if asked >= live { unreachable } else { (unreachable * asked).div_ceil(live) };
+        Self { have, asked: asked + silent, members: live + unreachable }
+    }
+
     /// Returns the estimated fraction of the other members that have the message, from 0 to 1.
     pub fn estimate(&self) -> f64 {
         match (self.have, self.asked) {
@@ -63,13 +77,17 @@ impl Coverage {
 pub struct Survey {
     pub(crate) sample: usize,
     pub(crate) share_ppm: u32,
-    pub(crate) within: core::time::Duration,
+    /// `None` stands for the default timeout, which restarts on progress.
+    pub(crate) within: Option<core::time::Duration>,
 }
 
 impl Default for Survey {
     /// Polls up to 32 members until all of them have the message, with a timeout of ten seconds.
+    ///
+    /// The timeout restarts whenever a member requests the message's large payload from this node, for at most
+    /// `broadcast.history`.
     fn default() -> Self {
-        Self { sample: MIN_SURVEYED, share_ppm: ONE as u32, within: core::time::Duration::from_secs(10) }
+        Self { sample: MIN_SURVEYED, share_ppm: ONE as u32, within: None }
     }
 }
 
@@ -87,9 +105,9 @@ impl Survey {
         Self { sample: needed.clamp(MIN_SURVEYED, MAX_SURVEYED), share_ppm, ..Self::default() }
     }
 
-    /// Sets the survey's timeout.
+    /// Sets a fixed timeout.
     pub fn within(self, within: core::time::Duration) -> Self {
-        Self { within, ..self }
+        Self { within: Some(within), ..self }
     }
 }
 
@@ -122,6 +140,14 @@ mod tests {
         assert_eq!((alone.estimate(), alone.at_least()), (1.0, 1.0));
         let unasked = Coverage { members: 3, ..alone };
         assert_eq!((unasked.estimate(), unasked.at_least()), (0.0, 0.0));
+    }
+
+    #[test]
+    fn unreachable_members_count_only_without_a_majority() {
+        assert_eq!(Coverage::of_sample(2, 2, 2, 2), Coverage { have: 2, asked: 2, members: 2 });
+        assert_eq!(Coverage::of_sample(1, 1, 1, 2), Coverage { have: 1, asked: 3, members: 3 });
+        assert_eq!(Coverage::of_sample(0, 0, 0, 1), Coverage { have: 0, asked: 1, members: 1 });
+        assert_eq!(Coverage::of_sample(32, 32, 100, 300), Coverage { have: 32, asked: 128, members: 400 });
     }
 
     #[test]

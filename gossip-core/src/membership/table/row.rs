@@ -117,6 +117,12 @@ impl<P: Peer> Row<P> {
         }
     }
 
+    /// Whether the member runs a protocol, as far as this node knows.
+    #[cfg(any(feature = "broadcast", feature = "reports"))]
+    pub(crate) fn may_run(&self, protocol: Absent) -> bool {
+        !self.absent.has(protocol)
+    }
+
     /// Whether the member has a key-value store, as far as this node knows.
     pub(crate) fn has_store(&self) -> bool {
         !self.absent.has(Absent::STORE)
