@@ -10,8 +10,13 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::support::{Site, poll_until};
 
-pub(crate) fn root() -> PathBuf {
+fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// Returns the repository, or the folder in `GOSSIP_MANUAL`, which has only the README and `docs` of a release.
+pub(crate) fn root() -> PathBuf {
+    std::env::var_os("GOSSIP_MANUAL").map_or_else(repository, PathBuf::from)
 }
 
 /// Returns the fenced blocks of a page that are in this language.
@@ -103,11 +108,12 @@ impl Drop for Shell {
 
 /// Builds take minutes, so only the packages and paths that a `cargo` command names are looked up.
 fn check_names(line: &str) {
-    let (words, lock) = (Vec::from_iter(line.split(' ')), fs::read_to_string(root().join("Cargo.lock")).unwrap());
+    let words = Vec::from_iter(line.split(' '));
+    let lock = fs::read_to_string(repository().join("Cargo.lock")).unwrap();
     for pair in words.windows(2) {
         match pair {
             ["-p", name] => assert!(lock.contains(&format!("name = \"{name}\"\n")), "{line}"),
-            ["--path", path] => assert!(root().join(path).join("src/main.rs").exists(), "{line}"),
+            ["--path", path] => assert!(repository().join(path).join("src/main.rs").exists(), "{line}"),
             _ => {}
         }
     }
