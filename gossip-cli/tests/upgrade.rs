@@ -3,6 +3,8 @@
 //! `upgrade/VERSION/` has folders of agents of that version that were killed or stopped, and what each agent showed
 //! before its end. `.ci/record` writes them.
 
+mod clusters;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
