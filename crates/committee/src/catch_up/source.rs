@@ -22,8 +22,6 @@ use crate::wire::message::Message;
 pub(super) const MIN_REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 /// A height that is never reached. Requesting it closes the feed, but still gets a response.
 pub(crate) const STOP_FEED: u64 = u64::MAX;
-/// Seats up to version 0.1.4 do not stream. They respond to each request with this many decisions.
-const DECISIONS_PER_REQUEST: u64 = 16;
 /// Granularity in milliseconds at which round-trip times are compared.
 const DISTANCE_STEP_MILLIS: u128 = 25;
 /// In Byzantine mode, each received byte extends the source's deadline by this much, so that a faulty source cannot
@@ -43,9 +41,8 @@ pub(crate) struct Source {
     wait: Option<Wait>,
     /// Whether a request should be sent immediately.
     is_urgent: bool,
-    /// The time and the height of the last request.
+    /// The time of the last request.
     requested_at: Instant,
-    requested_height: u64,
     /// Number of source changes since the last progress.
     changes: usize,
     timer: Option<Instant>,
@@ -166,16 +163,13 @@ impl<M: Machine> Committee<M> {
         let Some(member) = self.source.member.or_else(|| self.choose_source(node)) else { return };
         let link = node.link(member);
         self.update_wait(now);
-        let has_answer_ended =
-            self.source.advertised > next && next >= self.source.requested_height + DECISIONS_PER_REQUEST;
-        let is_due = has_answer_ended || self.next_request_at(&link).is_some_and(|at| at <= now);
+        let is_due = self.next_request_at(&link).is_some_and(|at| at <= now);
         if std::mem::take(&mut self.source.is_urgent) || is_due {
             if self.source.member.is_none() {
                 self.set_source(now, member);
                 self.update_wait(now);
             }
             self.source.requested_at = now;
-            self.source.requested_height = next;
             self.source.wait.iter_mut().for_each(|wait| wait.requests = wait.requests.saturating_add(1));
             self.send([member], &self.next_request());
         }
