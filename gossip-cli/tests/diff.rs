@@ -15,6 +15,11 @@ fn apart(site: &Site) -> (Agent, Agent) {
         agent.kill();
     }
     let (a, b) = (started("a"), started("b"));
+    // An agent that has never had a peer would copy the keys when it joins.
+    let mut peer = site.start("peer", &["--join", b.addr()]);
+    peer.ask(&["status", "--ready"]);
+    peer.run(&["leave"]).ok();
+    peer.ended();
     b.run(&["join", a.addr()]).ok();
     [&a, &b].iter().for_each(|agent| agent.wait_for_alive(&["a", "b"]));
     (a, b)

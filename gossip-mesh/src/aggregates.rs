@@ -16,7 +16,7 @@ impl<P: Address> Mesh<P> {
     /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
     /// mesh.contribute("load", 0.25)?;
     /// other.contribute("load", 0.75)?;
-    /// println!("{:?}", mesh.aggregate("load"));
+    /// println!("{:?}", mesh.aggregate("load")?);
     /// # Ok(()) });
     /// ```
     ///
@@ -60,8 +60,11 @@ impl<P: Address> Mesh<P> {
     }
 
     /// Aggregates the contributions received so far from live members. Returns `None` if there are none.
-    pub fn aggregate(&self, name: &str) -> Option<Aggregate> {
-        self.handle().with(|node, _| node.aggregates().get(name).ok())
+    ///
+    /// # Errors
+    /// Returns [`ErrorKind::Busy`] if this member has not joined yet.
+    pub fn aggregate(&self, name: &str) -> Result<Option<Aggregate>> {
+        self.read_all(|node| node.aggregates().get(name).ok())
     }
 }
 

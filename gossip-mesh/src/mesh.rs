@@ -199,13 +199,12 @@ impl<P: Address> Mesh<P> {
 
     /// Returns the contacts (seed nodes), as configured.
     pub fn contacts(&self) -> Vec<String> {
-        self.with(|services, _, _| services.contacts().map(String::from).collect())
+        self.handle().contacts()
     }
 
     /// Replaces the contacts of [`Builder::join`](crate::Builder::join).
     pub fn set_contacts(&self, contacts: impl IntoIterator<Item: ToString>) {
-        let contacts = contacts.into_iter().map(|contact| contact.to_string()).collect();
-        self.with(|services, _, now| services.set_contacts(now, contacts));
+        self.handle().set_contacts(contacts);
     }
 }
 

@@ -1,11 +1,13 @@
 //! The integration tests of this crate. They share one program, which builds faster than one for each file.
 
 mod agreed;
+mod cold_starts;
 mod committee;
 mod errors;
 mod habits;
 mod history;
 mod inbox;
+mod incomplete;
 mod invites;
 mod keys;
 mod lifecycle;

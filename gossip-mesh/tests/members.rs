@@ -24,9 +24,9 @@ fn three_members_of_a_service_run_through_a_partition_in_ten_lines() {
         net.partition(&["a"]);
         nodes.iter().for_each(|node| drop(tokio::spawn(service(node.clone()))));
         net.sleep(60 * S).await;
-        assert_eq!(nodes.each_ref().map(|node| node.counter("seconds").get()), [30, 60, 60]);
+        assert_eq!(nodes.each_ref().map(|node| node.counter("seconds").get()), [30, 60, 60].map(Ok));
         net.heal();
-        net.until(|| nodes.iter().all(|node| node.counter("seconds").get() == 90)).await;
+        net.until(|| nodes.iter().all(|node| node.counter("seconds").get() == Ok(90))).await;
         Ok(())
     });
 }
@@ -62,7 +62,7 @@ fn health_metrics_and_aggregates_follow_the_cluster() {
     Network::run(3, async |net| {
         let [a, b, c] = net.start(["a", "b", "c"]).await?;
         [(&a, 1.0), (&b, 2.0), (&c, 6.0)].into_iter().try_for_each(|(node, load)| node.contribute("load", load))?;
-        let sum = || a.aggregate("load").and_then(|load| Some(load.values.numbers()?.sum()));
+        let sum = || a.aggregate("load").unwrap().and_then(|load| Some(load.values.numbers()?.sum()));
         net.until(|| sum() == Some(9.0) && a.problems().is_empty()).await;
         let findings = a.reachability(5 * S).await?;
         assert!(findings.all_reachable() && findings.answered == 3, "{findings:?}");
@@ -129,7 +129,7 @@ fn text_contributions_are_counted_by_value() {
             node.contribute_text("version", version)?;
         }
         net.until(|| {
-            let Some(aggregate) = a.aggregate("version") else { return false };
+            let Ok(Some(aggregate)) = a.aggregate("version") else { return false };
             matches!(aggregate.values, Values::Texts(texts) if texts.top(2) == [("1.1", 2), ("1.0", 1)])
         })
         .await;

@@ -51,7 +51,9 @@ fn a_declared_committee_waits_for_the_contacts_of_all_members() {
             // This outlasts the join timeout of 10 s.
             net.sleep(sized(15, 30) * S).await;
             assert!(new.iter().all(|mesh| mesh.committee().mode() == Mode::None), "seed {seed}");
-            assert!(report(&new[3]).contains("may know a committee"), "{}", report(&new[3]));
+            let has_ring = seed % 4 >= 2;
+            let reason = if has_ring { "may know a committee" } else { "one of them cannot reach its contacts" };
+            assert!(report(&new[3]).contains(reason), "{}", report(&new[3]));
 
             net.heal();
             net.until(|| new.iter().all(|mesh| mesh.committee().mode() == Mode::Normal)).await;

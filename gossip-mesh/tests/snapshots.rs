@@ -38,7 +38,7 @@ fn another_cluster_gets_all_keys_with_the_rest_of_their_time_and_higher_tokens()
         }
         net.sleep(S).await;
         assert_eq!(y.keys("").get("colour")?, Some(Bytes::from("blue")));
-        assert_eq!(y.counter("visits").get(), 7);
+        assert_eq!(y.counter("visits").get()?, 7);
         assert!(y.agreed().set_if("config", version, "v2").await? > token);
         assert!(y.lock("after the save").await?.token() > token);
         assert!(y.keys("").get("soon")?.is_some());

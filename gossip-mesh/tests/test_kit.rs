@@ -75,9 +75,9 @@ fn a_cut_works_in_one_direction() {
         a.counter("a").add(1).await?;
         b.counter("b").add(1).await?;
         net.sleep(S).await;
-        assert_eq!((a.counter("b").get(), b.counter("a").get()), (1, 0));
+        assert_eq!((a.counter("b").get()?, b.counter("a").get()?), (1, 0));
         net.heal();
-        net.until(|| b.counter("a").get() == 1).await;
+        net.until(|| b.counter("a").get() == Ok(1)).await;
         Ok(())
     });
 }

@@ -23,7 +23,7 @@ fn a_value_of_another_type_spoils_only_its_key() {
         a.map::<bool>("port/").set("db", true).await?;
         a.counter("port/visits").add(1).await?;
         a.map::<u16>("port/").set("web", 80).await?;
-        let entries = a.map::<u16>("port/").entries();
+        let entries = a.map::<u16>("port/").entries()?;
         assert_eq!(entries.values().map(Result::is_ok).collect::<Vec<_>>(), [false, false, true]);
         let error = a.map::<u16>("port/").watch().next().await.unwrap().unwrap_err();
         assert_eq!(error.key.as_deref(), Some("db"));

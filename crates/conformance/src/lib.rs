@@ -152,6 +152,7 @@ macro_rules! lifecycle_behaviours {
         $crate::tests_of! { $crate::lifecycle, $adapter =>
             the_first_member_is_found_again_after_a_shutdown,
             a_contact_that_starts_late_is_met,
+            a_condition_is_not_checked_against_incomplete_keys,
             an_invalid_contact_is_reported_and_the_own_one_is_skipped,
             a_ready_member_has_the_keys_and_the_metadata,
             a_refused_value_does_not_hold_up_readiness,

@@ -15,7 +15,7 @@ use crate::handle::Handle;
 /// node, even if all clones are dropped.
 pub struct Attached<P: Peer, L> {
     handle: Handle<P>,
-    slot: Arc<Slot<L>>,
+    pub(crate) slot: Arc<Slot<L>>,
 }
 
 impl<P: Peer, L> Clone for Attached<P, L> {
@@ -66,7 +66,7 @@ pub(crate) struct Slot<L: ?Sized> {
 
 impl<L: ?Sized> Slot<L> {
     /// Ignores poisoning: see the crate's documentation.
-    fn lock(&self) -> MutexGuard<'_, L> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, L> {
         self.layer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -232,6 +232,7 @@ impl<P: Peer> Member<P> {
         let metadata = settings.profile.encode_with(&placement, max_metadata).map_err(OpenError::Profile)?;
 
         // Create the node, and restore its keys and member list.
+        let has_keys = stored.as_ref().is_some_and(|stored| !stored.is_joining);
         let mut node = new_node(&settings, seed, now)?;
         #[allow(unused_mut, reason = "only tasks change it")]
         let mut disk = restore_node(&mut node, now, stored.as_ref(), pieces)?;
@@ -259,7 +260,7 @@ impl<P: Peer> Member<P> {
         let mut services = Services::new(
             now,
             placement,
-            Readiness::for_member(&node, settings.has_fixed_address, now),
+            Readiness::for_member(&node, settings.has_fixed_address, has_keys, now),
             Contacts::new(settings.contacts, now),
             inbox,
             #[cfg(feature = "committee")]
@@ -380,7 +381,8 @@ fn restore_node<P: Peer>(
 ) -> Result<Option<Disk>, OpenError> {
     let Some(pieces) = pieces else { return Ok(None) };
     let cluster_id = stored.and_then(|stored| stored.cluster);
-    let key_files = KeyFiles::open(node, now, cluster_id, pieces)?;
+    let is_joining = stored.is_some_and(|stored| stored.is_joining);
+    let key_files = KeyFiles::open(node, now, cluster_id, is_joining, pieces)?;
     Ok(Some(Disk::new(key_files)))
 }
 

@@ -74,6 +74,9 @@ pub enum KvError {
     /// The lifetime [`THIS_RUN`](super::WriteOptions::THIS_RUN) was used with a shared key. Only a key that a
     /// member owns can be ephemeral.
     NotOwnKey,
+    /// The result depends on keys that this node may not have received yet, so nothing was written. See
+    /// [`Node::kv_completeness`](crate::Node::kv_completeness).
+    Incomplete,
 }
 
 impl fmt::Display for KvError {
@@ -84,6 +87,9 @@ impl fmt::Display for KvError {
             Self::ReservedKey => f.write_str("a shared key may not start with `@`"),
             Self::NotOwner => f.write_str("only its owner may write that key"),
             Self::NotOwnKey => f.write_str("only a member's own key can be ephemeral"),
+            Self::Incomplete => {
+                f.write_str("this node may be missing keys, because it has not joined yet or is catching up")
+            }
             Self::NotFound => f.write_str("no such key"),
             Self::Full { max } => write!(f, "the key-value store is full: it can hold at most {max} keys"),
             Self::OverBudget { max } => {

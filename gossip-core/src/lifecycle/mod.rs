@@ -34,6 +34,8 @@ mod contact;
 mod contact_check;
 mod contacts;
 #[cfg(feature = "kv")]
+mod first_copy;
+#[cfg(feature = "kv")]
 mod initial_sync;
 #[cfg(feature = "kv")]
 mod readiness;
@@ -45,4 +47,7 @@ pub use contact_check::Heard;
 pub use contacts::Contacts;
 #[cfg(feature = "kv")]
 pub use readiness::Readiness;
+#[cfg(feature = "kv")]
+#[doc(hidden)]
+pub use readiness::StartupLayer;
 pub use trouble::{ContactFault, ContactTrouble};

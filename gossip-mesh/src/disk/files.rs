@@ -46,6 +46,9 @@ impl Files {
         if start.state_missing {
             warn!("the data directory has no snapshot from the previous run; starting without its older keys");
         }
+        if start.state_missing || start.identity.generation == dir.first_generation() {
+            dir.set_joining(true).map_err(failure)?;
+        }
         let (tasks, saved) = Part::open(folder, TASKS).map_err(failure)?;
         let (committee, logged) = Log::open(folder).map_err(failure)?;
         let before = Seen::read(folder).map_err(|error| {
@@ -57,6 +60,7 @@ impl Files {
         let read = |batch: gossip_store::Batch| Batch { stamp: batch.generation, bytes: batch.writes };
         let stored = Stored {
             cluster: start.cluster,
+            is_joining: dir.is_joining(),
             task_snapshot: saved.state,
             tasks: saved.batches.into_iter().map(read).collect(),
             committee_synced: logged.as_ref().map_or(0, |logged| logged.synced),
@@ -154,19 +158,32 @@ impl Files {
         self.check_present()?;
         match write {
             Write::Keys { batches, covered } => lock(&self.keys).append(&entries(batches), covered),
-            Write::Node { generation, cluster } => {
-                let mut len = 0;
-                let saved = self.dir.save(&self.name, generation, cluster, |file| {
-                    write_snapshot(node, file)?;
-                    file.stream_position().map(|end| len = end)
-                });
-                saved.map(|()| len)
-            }
+            Write::Node { generation, cluster, is_joining } => self.write_node(node, generation, cluster, is_joining),
             Write::Tasks { batches } => lock(&self.tasks).append(&entries(batches)),
             Write::TaskSnapshot { pieces, covered } => lock(&self.tasks).save_pieces(&pieces, covered).map(|()| 0),
             Write::Committee { bytes, replace } => lock(&self.committee).write(&bytes, replace).map(|()| 0),
         }
         .map_err(|error| error.message)
+    }
+
+    /// Replaces the snapshot and returns its length. No crash leaves an incomplete snapshot without the marker.
+    fn write_node<P: Peer>(
+        &self,
+        node: &Handle<P>,
+        generation: u64,
+        cluster: Option<u64>,
+        is_joining: bool,
+    ) -> Result<u64, gossip_store::Error> {
+        if is_joining {
+            self.dir.set_joining(true)?;
+        }
+        let mut len = 0;
+        self.dir.save(&self.name, generation, cluster, |file| {
+            write_snapshot(node, file)?;
+            file.stream_position().map(|end| len = end)
+        })?;
+        self.dir.set_joining(is_joining)?;
+        Ok(len)
     }
 }
 

@@ -11,9 +11,9 @@
 //!     net.partition(&["a"]);
 //!     a.counter("visits").add(1).await?;
 //!     net.sleep(Duration::from_secs(60)).await;
-//!     assert_eq!(c.counter("visits").get(), 0);
+//!     assert_eq!(c.counter("visits").get()?, 0);
 //!     net.heal();
-//!     net.until(|| c.counter("visits").get() == 1).await;
+//!     net.until(|| c.counter("visits").get() == Ok(1)).await;
 //!     Ok(())
 //! });
 //! ```

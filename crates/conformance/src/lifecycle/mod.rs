@@ -10,7 +10,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use futures_lite::future::poll_once;
-use gossip_core::kv::Scope;
+use gossip_core::kv::{Expect, KvError, Scope, WriteOptions};
 use gossip_core::lifecycle::ContactFault;
 use gossip_core::watch::{KeyUpdate, MemberUpdate};
 use gossip_handle::JoinFailure;
@@ -75,6 +75,34 @@ pub fn a_contact_that_starts_late_is_met<A: Adapter>(adapter: &A) {
 
         members.push(lab.restart("c", Some(late)).await);
         lab.until_all(&members, "c is met", |handle| live(handle) == 3 && handle.contact_troubles().is_empty()).await;
+    });
+}
+
+/// A conditional write fails while the contact is down, also on a node that has joined through the waiting one.
+pub fn a_condition_is_not_checked_against_incomplete_keys<A: Adapter>(adapter: &A) {
+    run(adapter, "a condition is not checked against incomplete keys", async |lab| {
+        lab.config.membership.join_timeout = Duration::from_secs(1);
+        let seed = lab.vacate(lab.start("a").await).await;
+        let members = [lab.start("b").await, lab.start("c").await];
+        lab.handle(&members[0]).set_contacts([&seed]);
+        lab.handle(&members[1]).set_contacts([lab.place(&members[0])]);
+        lab.until_all(&members, "b and c meet", |handle| live(handle) == 2).await;
+        lab.until_all(&members[..1], "a is reported", |handle| !handle.contact_troubles().is_empty()).await;
+
+        let if_absent = WriteOptions { expect: Some(Expect::Absent), ..WriteOptions::default() };
+        for handle in members.iter().map(|member| lab.handle(member)) {
+            assert_eq!(handle.set_with(Scope::Shared, b"url", b"default", &if_absent), Err(KvError::Incomplete));
+            lab.expect(handle.set(Scope::Shared, b"plain", b"v"));
+        }
+
+        let a = lab.restart("a", Some(seed)).await;
+        lab.expect(lab.handle(&a).set(Scope::Shared, b"url", b"production"));
+        lab.ready(&members[1]).await;
+        lab.until_all(&members[1..], "c sees the conflict", |handle| {
+            let written = handle.set_with(Scope::Shared, b"plain", b"w", &if_absent);
+            matches!(written, Err(KvError::Changed { .. })) && handle.get(Scope::Shared, b"url").is_some()
+        })
+        .await;
     });
 }
 

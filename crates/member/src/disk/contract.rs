@@ -7,6 +7,8 @@
 pub struct Stored {
     /// The identity of the member's cluster, from the last [`Write::Node`].
     pub cluster: Option<u64>,
+    /// Whether the keys on this disk have never been a full copy of the cluster's, from the last [`Write::Node`].
+    pub is_joining: bool,
     /// The node's snapshot, from the last [`Write::Node`].
     pub node: Option<Vec<u8>>,
     /// The batches of [`Write::Keys`], in their order. Those that the snapshot covers may be missing.
@@ -73,6 +75,8 @@ pub enum Write {
         generation: u64,
         /// The identity of the cluster.
         cluster: Option<u64>,
+        /// The new value of [`Stored::is_joining`]. Save `true` before the rest of this write, and `false` after it.
+        is_joining: bool,
     },
     /// Append to the journal of tasks. After a failure, the next append may repeat the same batches.
     Tasks {

@@ -36,11 +36,20 @@ const SNAPSHOT_RETRY_DELAY_FACTOR: u32 = 20;
 struct SnapshotIds {
     generation: u64,
     cluster_id: Option<u64>,
+    /// Whether the node has never had a full copy of the keys.
+    is_joining: bool,
 }
 
 impl SnapshotIds {
-    fn from_node<P: Peer>(node: &Node<P>) -> Self {
-        Self { generation: node.identity().generation, cluster_id: node.cluster_id() }
+    fn from_node<P: Peer>(node: &Node<P>, now: Instant) -> Self {
+        let is_joining = !node.kv_completeness(now).has_copy();
+        Self { generation: node.identity().generation, cluster_id: node.cluster_id(), is_joining }
+    }
+
+    /// Whether a snapshot with these identifiers must be replaced. A standalone member that starts to join needs no
+    /// new one until it has a cluster id, because a restart without that id begins the join again.
+    fn is_outdated_by(self, current: Self) -> bool {
+        self != Self { is_joining: self.is_joining && current.is_joining, ..current }
     }
 }
 
@@ -100,9 +109,10 @@ impl KeyFiles {
         node: &mut Node<P>,
         now: Instant,
         cluster_id: Option<u64>,
+        is_joining: bool,
         pieces: Pieces<'_>,
     ) -> Result<Self, OpenError> {
-        let ids = SnapshotIds { generation: node.identity().generation, cluster_id };
+        let ids = SnapshotIds { generation: node.identity().generation, cluster_id, is_joining };
         if let Some(cluster_id) = cluster_id {
             node.resume_cluster(cluster_id);
         }
@@ -141,6 +151,11 @@ impl KeyFiles {
         self.last_issued_ticket
     }
 
+    /// Saves the first full copy of the keys without waiting for the periodic check.
+    pub(crate) fn handle_first_copy(&mut self) {
+        self.is_snapshot_check_due = true;
+    }
+
     /// Whether [`Self::poll_write`] may have a write for the driver.
     pub(crate) fn has_write(&self) -> bool {
         let may_start_snapshot = self.is_snapshot_check_due && self.snapshot_in_flight.is_none();
@@ -157,8 +172,9 @@ impl KeyFiles {
         (self.is_background_batch_due || self.unsubmitted_ticket_count() > 0) && !self.journal.is_writing()
     }
 
-    fn needs_snapshot<P: Peer>(&self, node: &Node<P>) -> bool {
-        let is_snapshot_outdated = self.saved_ids != Some(SnapshotIds::from_node(node));
+    fn needs_snapshot<P: Peer>(&self, node: &Node<P>, now: Instant) -> bool {
+        let is_snapshot_outdated =
+            self.saved_ids.is_none_or(|ids| ids.is_outdated_by(SnapshotIds::from_node(node, now)));
         let is_journal_long = self.journal_bytes >= self.snapshot_bytes.max(MIN_JOURNAL_BYTES_FOR_SNAPSHOT);
         // A snapshot must record the number of the last batch that it covers. After a start that number is unknown, and
         // reads as 0, until the driver reports the result of the first append.
@@ -210,7 +226,7 @@ impl KeyFiles {
             return None;
         }
         self.is_snapshot_check_due = false;
-        if !self.needs_snapshot(node) {
+        if !self.needs_snapshot(node, now) {
             return None;
         }
 
@@ -221,14 +237,14 @@ impl KeyFiles {
         }
 
         // All batches in the journal were built before this snapshot, so the snapshot holds their changes.
-        let ids = SnapshotIds::from_node(node);
+        let ids = SnapshotIds::from_node(node, now);
         self.snapshot_in_flight = Some(SnapshotInFlight {
             ids,
             last_covered_batch: self.journal.last_batch_number,
             covered_journal_bytes: self.journal_bytes,
             started_at: now,
         });
-        Some(Write::Node { generation: ids.generation, cluster: ids.cluster_id })
+        Some(Write::Node { generation: ids.generation, cluster: ids.cluster_id, is_joining: ids.is_joining })
     }
 
     /// Handles the result of an append: the number of its last batch, or why it failed. Returns the last ticket that
@@ -303,7 +319,7 @@ impl KeyFiles {
             }
         }
 
-        if self.snapshot_in_flight.is_none() && self.snapshot_retry_at <= now && self.needs_snapshot(node) {
+        if self.snapshot_in_flight.is_none() && self.snapshot_retry_at <= now && self.needs_snapshot(node, now) {
             self.is_snapshot_check_due = true;
         }
     }

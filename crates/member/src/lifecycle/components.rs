@@ -22,8 +22,12 @@ pub(crate) struct NodeComponent<'a, P> {
 
 impl<P: Peer> Component<P> for NodeComponent<'_, P> {
     fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
-        let awaited = if self.readiness.is_copying() { Awaited::Keys } else { Awaited::Contact };
-        (!self.readiness.is_ready()).then_some(awaited)
+        match self.readiness {
+            readiness if readiness.is_ready() => None,
+            readiness if readiness.is_copying() => Some(Awaited::Keys),
+            readiness if readiness.follows_waiting_member() => Some(Awaited::Cluster),
+            _ => Some(Awaited::Contact),
+        }
     }
 
     fn is_busy(&self, node: &Node<P>) -> bool {

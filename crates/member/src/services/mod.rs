@@ -169,11 +169,6 @@ impl<P: Peer> Services<P> {
         self.check_at = Some(now);
     }
 
-    /// Returns the contacts as they were configured.
-    pub fn contacts(&self) -> impl Iterator<Item = &str> {
-        self.contacts.names()
-    }
-
     /// Handles the outcome of an [`Output::Lookup`].
     pub fn handle_resolved(&mut self, node: &mut Node<P>, now: Instant, name: &str, found: Result<Vec<P>, String>) {
         self.contacts.handle_resolved(node, now, name, found);
@@ -336,6 +331,10 @@ impl<P: Peer> Layer<P> for Services<P> {
         }
         self.contacts.handle_event(node, now, event);
         self.readiness.handle_event(node, now, event);
+        if matches!(event, Event::Join { .. }) && self.readiness.is_ready() {
+            // The caller of a join must not find the keys complete if this member was standalone until now.
+            self.advance(node, now);
+        }
         self.unsaved.handle_event(node, event);
         self.event_problems.handle_event(node, now, event);
         #[cfg(feature = "tasks")]

@@ -58,7 +58,7 @@ fn a_star_works_through_its_centre_unless_that_relays_nothing() {
     let forwarded = cluster.sum(|stats| stats.relay_forwarded);
     assert_eq!([cluster.try_send(6, 7, 10), cluster.try_send(6, 7, 10)], [None; 2]);
     assert_eq!(cluster.sum(|stats| stats.relay_forwarded), forwarded);
-    assert!(cluster.route(6, 7).unwrap().is_unreachable);
+    cluster.until(10, "two searches fail", |cluster| cluster.route(6, 7).is_some_and(|route| route.is_unreachable));
 }
 
 #[test]

@@ -85,8 +85,11 @@ impl Member {
         subject.run(|node| {
             if options.is_managed {
                 let contacts = Contacts::new(start.contacts.iter().map(u64::to_string).collect(), now);
-                let readiness =
-                    if addr % 2 == 0 { Readiness::new(node, now) } else { Readiness::for_member(node, false, now) };
+                let readiness = if addr % 2 == 0 {
+                    Readiness::new(node, now)
+                } else {
+                    Readiness::for_member(node, false, addr % 4 == 1, now)
+                };
                 lifecycle = Some(Lifecycle { contacts, readiness });
             } else {
                 start.contacts.iter().for_each(|contact| _ = node.join(now, *contact));

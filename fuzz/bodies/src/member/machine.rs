@@ -149,8 +149,8 @@ impl Machine {
                 stored.tasks.extend(batches);
                 self.last_tasks
             }
-            Write::Node { cluster, .. } => {
-                stored.cluster = cluster;
+            Write::Node { cluster, is_joining, .. } => {
+                (stored.cluster, stored.is_joining) = (cluster, is_joining);
                 stored.node.insert(self.member.node.snapshot().to_vec()).len() as u64
             }
             Write::TaskSnapshot { pieces, covered } => {

@@ -120,8 +120,8 @@ impl Disk {
                 stored.tasks.extend(batches);
                 return self.last.1;
             }
-            Write::Node { cluster, .. } => {
-                (stored.cluster, stored.node) = (cluster, snapshot);
+            Write::Node { cluster, is_joining, .. } => {
+                (stored.cluster, stored.is_joining, stored.node) = (cluster, is_joining, snapshot);
                 return stored.node.as_ref().map_or(0, Vec::len) as u64;
             }
             Write::TaskSnapshot { pieces, covered } => {

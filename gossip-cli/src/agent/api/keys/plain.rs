@@ -4,15 +4,14 @@ use std::net::SocketAddr;
 
 use gossip_api::current::{DeleteKey, Entry, GetKey, SetKey, Written};
 use gossip_core::Node;
-use gossip_core::kv::crdt::Value as _;
-use gossip_core::kv::{KvError, KvMut, Scope, StoredKey, Version, WriteOptions};
+use gossip_core::kv::{KvError, StoredKey, WriteOptions};
 use hyper::StatusCode;
 
 use super::selection::check_owner;
 use super::terms::Terms;
 use super::wait::Wait;
 use crate::agent::api::error::{ApiError, of_key};
-use crate::agent::api::gate::{Gate, yielding_stamp};
+use crate::agent::api::gate::Gate;
 use crate::agent::api::http::request::bytes;
 use crate::agent::api::state::State;
 use crate::agent::content::{entry, siblings};
@@ -28,7 +27,7 @@ pub(crate) fn get(state: &State, gate: &Gate, GetKey { key: text, own }: &GetKey
     found.ok_or_else(|| gate.qualify(of_key(text, KvError::NotFound)))
 }
 
-pub(crate) async fn set(state: &State, gate: &Gate, request: SetKey) -> Result<Written, ApiError> {
+pub(crate) async fn set(state: &State, _: &Gate, request: SetKey) -> Result<Written, ApiError> {
     let SetKey { key: text, value, value_hex, pick, own, expires_ms, if_absent, if_version, wait, timeout_ms } =
         request;
     let value = (value.is_some() || value_hex.is_some()).then(|| bytes("value", value, value_hex)).transpose()?;
@@ -37,14 +36,7 @@ pub(crate) async fn set(state: &State, gate: &Gate, request: SetKey) -> Result<W
     let (scope, key) = keyname::parse(&text, own, state.me)?;
     gossip_mesh::keys::check_not_overwritten(scope, key.as_bytes())?;
     let set = |node: &mut Node<SocketAddr>, now, value: &[u8], options: &WriteOptions| {
-        let mut kv = node.kv_mut(now);
-        // The newest version of an own key wins, whatever its timestamp.
-        let written = if gate.must_yield() && scope == Scope::Shared {
-            set_yielding(&mut kv, key.as_bytes(), value, options)
-        } else {
-            kv.set_with(scope, key.as_bytes(), value, options)
-        };
-        written.map_err(|error| of_key(&text, error))
+        node.kv_mut(now).set_with(scope, key.as_bytes(), value, options).map_err(|error| of_key(&text, error))
     };
     let written = match (value, pick) {
         (Some(value), None) => state.write(&text, &terms, |node, now| {
@@ -60,21 +52,6 @@ pub(crate) async fn set(state: &State, gate: &Gate, request: SetKey) -> Result<W
         _ => return Err(ApiError::input("a write requires either `value` or `pick` (the version of a current value)")),
     };
     wait.answer(state, text, written).await
-}
-
-/// Sets a shared key, so that any concurrent value wins and this one becomes its sibling.
-fn set_yielding(
-    kv: &mut KvMut<'_, SocketAddr>,
-    key: &[u8],
-    value: &[u8],
-    options: &WriteOptions,
-) -> Result<Version, KvError> {
-    kv.check(Scope::Shared, key, value.len())?;
-    let (version, ()) = kv.update_with(Scope::Shared, key, options, |content, pen| {
-        content.reset(pen);
-        content.register().set(pen, yielding_stamp(), value.into());
-    })?;
-    Ok(version)
 }
 
 fn picked(found: StoredKey<'_>, version: &str) -> Option<gossip_core::kv::Blob> {

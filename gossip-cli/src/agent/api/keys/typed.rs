@@ -6,7 +6,7 @@ use gossip_core::kv::KvError;
 use super::terms::Terms;
 use super::wait::Wait;
 use crate::agent::api::error::{ApiError, of_key};
-use crate::agent::api::gate::{Gate, yielding_stamp};
+use crate::agent::api::gate::Gate;
 use crate::agent::api::state::State;
 use crate::agent::content::{self, Misfit, apply, has_nothing_for, misfit};
 use crate::agent::keyname;
@@ -36,7 +36,7 @@ pub(crate) async fn change(state: &State, gate: &Gate, request: ChangeKey) -> Re
         if removes_nothing {
             return Err(gate.qualify(nothing_there(&text, &change)));
         }
-        let stamp = if gate.must_yield() { yielding_stamp() } else { kv.stamp() };
+        let stamp = kv.stamp();
         let written = kv.update_with(scope, key, &options, |content, pen| apply(content, pen, stamp, &change));
         let (version, ()) = written.map_err(|error| of_key(&text, error))?;
         held = node.kv().key(scope, key).map(content::content);
