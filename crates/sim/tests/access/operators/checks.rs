@@ -242,7 +242,7 @@ impl Run {
 
     /// Gives a member the invite of another cluster, by a reload or a restart.
     ///
-    /// Without labels, this cannot be told from a deliberate move of the data to a new cluster.
+    /// A member without a disk accepts it at a restart, but has no data by then.
     pub(super) fn check_foreign_invite(&mut self) {
         let has_label = !self.machines.all[0].label.is_empty();
         let admin = Admin::new(KeyPair::new(&[3; 32]), if has_label { "staging" } else { "" });
@@ -253,10 +253,10 @@ impl Run {
         let member = self.below(TRUSTED.end);
         self.machines.with(member, |node, now| node.kv_mut(now).set(Scope::Shared, b"secret", b"").map(drop).unwrap());
         self.machines.advance(S);
-        self.machines.reload(member, &invite);
+        _ = self.machines.try_reload(member, &invite);
         if self.below(2) == 0 {
             self.machines.all[member].contacts = vec![FOREIGNER];
-            self.machines.start(member);
+            _ = self.machines.try_start(member);
         } else {
             let contacts = vec![FOREIGNER.to_string()];
             self.machines.world.with_member(member, |services, _, now| services.set_contacts(now, contacts));
@@ -264,7 +264,7 @@ impl Run {
         self.machines.advance(5 * S);
 
         if self.machines.with(FOREIGNER, |node, _| node.kv().get(Scope::Shared, b"secret").is_some()) == Some(true) {
-            self.findings.record(Anomaly::ClustersMixed, member, !has_label);
+            self.findings.record(Anomaly::ClustersMixed, member, false);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_core::access::{AccessStatus, Invite, InviteId, Refusal};
 use gossip_core::{Instant, Node, NodeId};
-use gossip_member::{AccessSettings, Output, Stored};
+use gossip_member::{AccessSettings, ClusterKeys, KeyMismatch, Output, Stored};
 use gossip_sim::world::{Application, World};
 
 pub(super) type Key = [u8; 32];
@@ -95,9 +95,16 @@ impl Machines {
     }
 
     pub(super) fn start(&mut self, member: usize) {
+        self.try_start(member).expect("the invite is from the member's own cluster");
+    }
+
+    pub(super) fn try_start(&mut self, member: usize) -> Result<(), KeyMismatch> {
         println!("{:?}: start {member}", self.world.now());
         self.crash(member);
         let machine = &self.all[member];
+        let saved = machine.access.as_deref().unwrap_or_default();
+        ClusterKeys::decode(None, !saved.is_empty()).check_invite(&machine.invite, saved)?;
+
         let mut settings = self.world.settings(member);
         settings.id = Some(machine.id);
         settings.generation = settings.generation.max(settings.unix_ms);
@@ -105,6 +112,7 @@ impl Machines {
         settings.access = Some(AccessSettings::new(machine.invite.clone(), machine.access.clone()));
         settings.contacts = machine.contacts.iter().filter(|it| **it != member).map(usize::to_string).collect();
         self.world.start(member, settings, []);
+        Ok(())
     }
 
     pub(super) fn crash(&mut self, member: usize) {
@@ -119,14 +127,23 @@ impl Machines {
         }
     }
 
-    /// Installs an invite, and reloads the member if it is running.
     pub(super) fn reload(&mut self, member: usize, invite: &Invite) {
+        self.try_reload(member, invite).expect("the invite is from the member's own cluster");
+    }
+
+    /// Installs an invite, and reloads the member if it is running.
+    pub(super) fn try_reload(&mut self, member: usize, invite: &Invite) -> Result<(), KeyMismatch> {
         self.save_access(member);
         let machine = &mut self.all[member];
         let former = std::mem::replace(&mut machine.invite, invite.clone());
         machine.former_invites.extend(former.ticket.as_ref().map(|ticket| ticket.id()));
         let saved = self.all[member].access.clone();
-        self.with(member, |node, now| node.set_access(now, invite, saved.as_deref()).unwrap());
+        self.with(member, |node, now| {
+            ClusterKeys::of(node).check_invite(invite, &node.saved_access().unwrap_or_default())?;
+            node.set_access(now, invite, saved.as_deref()).unwrap();
+            Ok(())
+        })
+        .unwrap_or(Ok(()))
     }
 
     pub(super) fn back_up(&mut self, member: usize) -> Backup {
