@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the example of gossip-mesh in a new folder outside the checkout, as a user would, and runs it.
 #   system-tests/example_service.sh GOSSIP [VARIANT...]    GOSSIP is the agent's binary. The default is all variants:
-#     minimal     counts the crates of a member without layers, and builds it
+#     minimal     counts the crates of a member without layers or encryption, and builds it
 #     git         from a git URL of this tree, on tokio
 #     packages    from the packages of this tree, on tokio
 #     smol        the same with other imports
@@ -114,7 +114,7 @@ beside_itself() {
 
 minimal() {
     local crates
-    project minimal 'version = "0.2"'
+    project minimal 'version = "0.2", default-features = false, features = ["tokio"]'
     printf 'fn main() { drop(gossip_mesh::Mesh::builder("a").start()) }\n' > src/main.rs
     crates=$(cargo tree -q -e normal,build --prefix none | sed '1d; s/ (\*)$//' | sort -u | wc -l)
     printf 'gossip-mesh without layers: %d crates\n' "$crates"

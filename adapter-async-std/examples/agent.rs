@@ -4,12 +4,14 @@
 //! cargo run --example agent-smol -- 127.0.0.1:7001
 //! cargo run --example agent-smol -- 127.0.0.1:7002 127.0.0.1:7001
 //! ```
+//!
+//! On a network address, set `GOSSIP_KEYRING` to a file that `gossip keygen FILE` has created.
 
 use std::error::Error;
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use gossip_adapter_async_std::{Options, bind_on};
+use gossip_adapter_async_std::{Keyring, Options, bind_on};
 use gossip_core::{Config, Event, Identity, NodeId};
 use smol::Unblock;
 use smol::future::or;
@@ -35,7 +37,11 @@ async fn run() -> Result<(), Box<dyn Error>> {
     // The name identifies the member across restarts. The generation must be higher at each start.
     let generation = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis().try_into()?;
     let me = Identity::new(NodeId::from_name(&addr.to_string()), generation);
-    let node = bind_on(addr, Options::new(me, Config::lan()), |work| smol::spawn(work).detach()).await?;
+    let mut options = Options::new(me, Config::lan());
+    if let Some(file) = std::env::var_os("GOSSIP_KEYRING") {
+        options.keyring = Some(Keyring::parse(&std::fs::read_to_string(file)?)?);
+    }
+    let node = bind_on(addr, options, |work| smol::spawn(work).detach()).await?;
     let cluster = node.handle().clone();
     println!("{} is up at {}", me.id, node.local_addr());
 

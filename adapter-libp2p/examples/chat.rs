@@ -1,14 +1,14 @@
 //! A chat: broadcasts each input line to all members, and prints their messages.
 //!
 //! ```text
-//! chat                                # prints the addresses where it listens
-//! chat /ip4/127.0.0.1/tcp/PORT        # one of them
+//! chat                                # prints the address where it listens
+//! chat /ip4/127.0.0.1/tcp/PORT        # that address
 //! ```
 
 use std::error::Error;
 
 use futures_util::StreamExt as _;
-use gossip_adapter_libp2p::{Behaviour, Config, Event, Libp2pPeer, Topic};
+use gossip_adapter_libp2p::{Admission, Behaviour, Config, Event, Libp2pPeer, Topic};
 use gossip_core::Event::Members;
 use libp2p::swarm::SwarmEvent;
 use libp2p::{SwarmBuilder, noise, tcp, yamux};
@@ -16,12 +16,14 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
+    // Any peer may join, so the swarm listens only on loopback. The example `compose` has an allow list.
+    let config = Config::new(gossip_core::Config::lan(), Admission::anyone());
     let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
         .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)?
-        .with_behaviour(|key| Ok(Behaviour::new(key.public().to_peer_id(), Config::new(gossip_core::Config::lan()))?))?
+        .with_behaviour(|key| Ok(Behaviour::new(key.public().to_peer_id(), config)?))?
         .build();
-    swarm.listen_on("/ip4/0.0.0.0/tcp/0".parse()?)?;
+    swarm.listen_on("/ip4/127.0.0.1/tcp/0".parse()?)?;
     for contact in std::env::args().skip(1) {
         swarm.behaviour_mut().join(contact.parse()?)?;
     }

@@ -4,14 +4,13 @@
 //! ```text
 //! compose                             # prints the addresses where it listens
 //! compose /ip4/127.0.0.1/tcp/PORT
-//! compose --private [CONTACT...]      # a private cluster in a public swarm
 //! ```
 //!
 //! Members found by gossip become Kademlia peers once identify reports that they speak it. Gossip can dial the peers
 //! that Kademlia knows.
 //!
-//! With `--private`, Kademlia stays open to everyone, but gossip admits only the peers that you list. Type `allow ID` or
-//! `deny ID` in each member's terminal, with the PeerId that another one has printed.
+//! Kademlia is open to everyone, but gossip admits only the peers that you list. Type `allow ID` or `deny ID`
+//! in each member's terminal, with the PeerId that another one has printed.
 
 use std::error::Error;
 
@@ -31,8 +30,7 @@ struct Composed {
 impl Composed {
     fn new(key: &Keypair, admission: Admission) -> Result<Self, Box<dyn Error + Send + Sync>> {
         let me = PeerId::from(key.public());
-        let mut config = Config::new(gossip_core::Config::lan());
-        config.admission = admission;
+        let config = Config::new(gossip_core::Config::lan(), admission);
         Ok(Self {
             gossip: Behaviour::new(me, config)?,
             kad: kad::Behaviour::new(me, kad::store::MemoryStore::new(me)),
@@ -54,13 +52,9 @@ fn read_commands(admission: &Admission) {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let mut args = std::env::args().skip(1).peekable();
-    let admission = Admission::default();
-    if args.next_if_eq("--private").is_some() {
-        admission.allow_only([]);
-        let admission = admission.clone();
-        std::thread::spawn(move || read_commands(&admission));
-    }
+    let admission = Admission::only([]);
+    let edited = admission.clone();
+    std::thread::spawn(move || read_commands(&edited));
 
     let builder = SwarmBuilder::with_new_identity().with_tokio().with_tcp(
         tcp::Config::default().nodelay(true),
@@ -75,9 +69,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     swarm.listen_on("/ip4/0.0.0.0/tcp/0".parse()?)?;
     #[cfg(feature = "all-protocols")]
     swarm.listen_on("/ip4/0.0.0.0/udp/0/quic-v1".parse()?)?;
-    for contact in args {
-        swarm.behaviour_mut().gossip.join(contact.parse()?)?;
-    }
+    // Contacts are retried, so the join succeeds once both ends have allowed each other.
+    swarm.behaviour().gossip.handle().set_contacts(std::env::args().skip(1));
     loop {
         match swarm.select_next_some().await {
             SwarmEvent::NewListenAddr { address, .. } => println!("listens at {address}"),

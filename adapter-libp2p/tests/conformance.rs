@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use futures_util::StreamExt as _;
-use gossip_adapter_libp2p::{Behaviour, Config, Handle, JoinFailure, Libp2pPeer};
+use gossip_adapter_libp2p::{Admission, Behaviour, Config, Handle, JoinFailure, Libp2pPeer};
 use gossip_conformance::timeouts::LIMIT;
 use gossip_conformance::{Adapter, Start};
 use gossip_core::{Identity, NodeId};
@@ -66,7 +66,7 @@ impl Adapter for Libp2p {
     }
 
     async fn start(&self, start: Start<'_, Multiaddr>) -> Result<Node, io::Error> {
-        let mut config = Config::new(start.config);
+        let mut config = Config::new(start.config, Admission::anyone());
         config.generation = start.generation;
         let key = key_of(start.name);
         let behaviour = Behaviour::new(key.public().to_peer_id(), config).map_err(io::Error::other)?;

@@ -44,7 +44,8 @@ struct Application {
 async fn application(name: &str, contacts: &[&Multiaddr]) -> Result<Application, BoxError> {
     let key = Keypair::generate_ed25519();
     let settings = gossip_mesh::Mesh::builder(name).config(program::relaxed()).join(contacts);
-    let (mesh, behaviour) = transport::start_in_swarm(settings, key.public().to_peer_id()).await?;
+    let (mesh, behaviour) =
+        transport::start_in_swarm(settings, key.public().to_peer_id(), transport::Admission::anyone()).await?;
 
     let memory = MemoryTransport::new().upgrade(Version::V1).authenticate(noise::Config::new(&key)?);
     let identify = identify::Behaviour::new(identify::Config::new("/shop/1".into(), key.public()));
@@ -138,9 +139,8 @@ async fn a_member_joins_once_both_ends_admit_each_other() {
         let key = Keypair::generate_ed25519();
         let peer = key.public().to_peer_id();
         let settings = gossip_mesh::Mesh::builder("b").config(program::relaxed()).join([a.local_addr()]);
-        let (b, behaviour) = transport::start_in_swarm(settings, peer).await?;
-        let admission_of_b = behaviour.admission().clone();
-        admission_of_b.allow_only([]);
+        let admission_of_b = transport::Admission::only([]);
+        let (b, behaviour) = transport::start_in_swarm(settings, peer, admission_of_b.clone()).await?;
         tokio::spawn(crate::loopback::support::swarm_with_key(key, LIMIT, behaviour).count());
 
         until_counted(b.handle(), "a lookup", |b| b.transport().dialed > 0).await;
@@ -154,4 +154,15 @@ async fn a_member_joins_once_both_ends_admit_each_other() {
         Ok::<(), BoxError>(())
     };
     tokio::time::timeout(LIMIT, test).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn network_address_needs_an_admission_list_or_the_opt_out() -> Result<(), BoxError> {
+    let exposed = || gossip_mesh::Mesh::builder("a").bind("127.0.0.1:0").advertise("192.0.2.1");
+    let error = exposed().transport(transport::Libp2p::default()).start().await.unwrap_err();
+    assert!(error.to_string().contains("with_admission") && error.to_string().contains(".insecure()"), "{error}");
+
+    exposed().transport(transport::Libp2p::default()).insecure().start().await?;
+    exposed().transport(transport::Libp2p::default().with_admission(transport::Admission::only([]))).start().await?;
+    Ok(())
 }

@@ -1,4 +1,6 @@
 //! A service in a cluster: `service NAME BIND DATA_DIR [CONTACT...]`. The first member has no contact.
+//!
+//! On a network address, set `GOSSIP_KEYRING` to a file that `gossip keygen FILE` has created.
 
 use gossip_mesh::{BoxError, Mesh};
 use tokio::main;
@@ -12,7 +14,11 @@ struct Service {
 async fn main() -> Result<(), BoxError> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let [name, bind, data, contacts @ ..] = &args[..] else { return Err("usage: NAME BIND DIR [CONTACT...]".into()) };
-    let node = Mesh::builder(name).tag("role", "web").bind(bind).join(contacts).data_dir(data).start().await?;
+    let mut builder = Mesh::builder(name).tag("role", "web").bind(bind).join(contacts).data_dir(data);
+    if let Some(file) = std::env::var_os("GOSSIP_KEYRING") {
+        builder = builder.keyring_file(file);
+    }
+    let node = builder.start().await?;
     node.serve("load", |_| async { Ok("0.25") })?; // Answers `gossip query load`, too.
     node.work("upper", 4, |task| async move { Ok(task.input.to_ascii_uppercase()) })?;
     if contacts.is_empty() {

@@ -87,6 +87,7 @@ impl<T: Transport> Builder<T> {
             data_dir: None,
             binds_like_contact: false,
             interface: None,
+            is_insecure: false,
         };
         let wishes = Wishes {
             name: name.into(),
@@ -127,9 +128,17 @@ impl<T: Transport> Builder<T> {
     }
 
     /// Sets the address to listen on, as `IP` or `IP:PORT`. Port 0 picks a free one. Defaults to `127.0.0.1:7946`.
+    /// On an address other than loopback, the member needs a key or [`Builder::insecure`].
     #[allow(clippy::needless_pass_by_value, reason = "takes texts and addresses")]
     pub fn bind(mut self, addr: impl ToString) -> Self {
         (self.wishes.plan.bind, self.wishes.is_bound) = (addr.to_string(), true);
+        self
+    }
+
+    /// Lets the member use a network address without a key. Anyone who can reach its port can then read and change all
+    /// of the cluster's data, and run tasks on its workers. A key that you do set still applies.
+    pub fn insecure(mut self) -> Self {
+        self.wishes.plan.is_insecure = true;
         self
     }
 

@@ -1,5 +1,7 @@
 //! The content of error messages and logs.
 
+mod exposure;
+
 use std::error::Error as _;
 use std::io;
 use std::sync::{Arc, Mutex};

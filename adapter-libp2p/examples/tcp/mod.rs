@@ -3,14 +3,15 @@
 use std::error::Error;
 
 use futures_util::StreamExt as _;
-use gossip_adapter_libp2p::{Behaviour, Config, Handle, Libp2pPeer};
+use gossip_adapter_libp2p::{Admission, Behaviour, Config, Handle, Libp2pPeer};
+use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, SwarmBuilder, noise, tcp, yamux};
 
 pub(crate) struct Options(Config);
 
 impl Options {
     pub(crate) fn named(name: &str, node: gossip_core::Config) -> Self {
-        let mut config = Config::new(node);
+        let mut config = Config::new(node, Admission::anyone());
         config.name = Some(name.into());
         Self(config)
     }
@@ -24,8 +25,11 @@ impl Running {
     }
 }
 
-/// Starts a node that listens at `addr`.
+/// Starts a node that listens at `addr`. It admits any peer, so that must be a loopback address.
 pub(crate) async fn bind(addr: Multiaddr, options: Options) -> Result<Running, Box<dyn Error>> {
+    if !matches!(addr.iter().next(), Some(Protocol::Ip4(ip)) if ip.is_loopback()) {
+        return Err("this example admits any peer, so it listens only on 127.0.0.1; see the example `compose`".into());
+    }
     let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
         .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)?

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use gossip_adapter_libp2p::{Behaviour, Config, Event, Handle, Libp2pPeer};
+use gossip_adapter_libp2p::{Admission, Behaviour, Config, Event, Handle, Libp2pPeer};
 use gossip_conformance::timeouts::{LIMIT, detect_failures_quickly, relaxed};
 use gossip_core::NodeId;
 use libp2p::identity::Keypair;
@@ -25,7 +25,7 @@ pub(crate) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T 
 }
 
 pub(crate) fn config() -> Config {
-    Config::new(relaxed(gossip_core::Config::local()))
+    Config::new(relaxed(gossip_core::Config::local()), Admission::anyone())
 }
 
 /// The configuration for a test that waits until a member is down.

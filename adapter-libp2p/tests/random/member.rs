@@ -155,10 +155,9 @@ fn protocols(plan: &Plan, key: &Keypair, admission: &Admission) -> Protocols {
         .with_max_established_per_peer(plan.max_per_peer)
         .with_max_pending_outgoing(plan.max_pending_dials)
         .with_max_established((plan.budget == Some(Budget::Swarm)).then_some(plan.limit()));
-    let mut config = Config::new(gossip_core::Config::lan());
+    let mut config = Config::new(gossip_core::Config::lan(), admission.clone());
     config.idle_timeout = plan.gossip_idle_timeout;
     config.max_connections = (plan.budget == Some(Budget::Gossip)).then_some(plan.limit() as usize);
-    config.admission = admission.clone();
     let identify = || identify::Behaviour::new(identify::Config::new("/random/1".into(), key.public()));
     Protocols {
         limits: connection_limits::Behaviour::new(limits),

@@ -82,7 +82,7 @@ impl Run {
 
         let mut rng = Rng::with_seed(seed);
         let keys: Vec<_> = (0..plan.members).map(|_| new_key(&mut rng)).collect();
-        let admission = Admission::default();
+        let admission = Admission::anyone();
         if plan.has_allow_list {
             admission.allow_only(keys.iter().map(|key| key.public().to_peer_id()));
         }

@@ -102,7 +102,7 @@ async fn cluster_and_stranger() -> (Admission, [Node; 3], Node) {
     let admission = Admission::only([]);
     let members = [(); 3].map(|()| Node::start(&admission));
     admission.allow_only(members.iter().map(|member| member.peer));
-    let stranger = Node::start(&Admission::default());
+    let stranger = Node::start(&Admission::anyone());
     stranger.handle.set_contacts(members.iter().map(Node::contact));
     for member in &members {
         member.handle.set_contacts([members[0].contact(), stranger.contact(), stranger.address.clone()]);

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
-use gossip_adapter_libp2p::Config;
+use gossip_adapter_libp2p::{Admission, Config};
 use gossip_conformance::timeouts::relaxed;
 use libp2p::StreamProtocol;
 
@@ -13,7 +13,7 @@ use crate::loopback::support::{until_counted, within};
 use crate::sized;
 
 fn settings(budget: Option<usize>, limit: Option<u32>) -> Settings {
-    let mut config = Config::new(gossip_core::Config::lan());
+    let mut config = Config::new(gossip_core::Config::lan(), Admission::anyone());
     config.max_connections = budget;
     Settings { config, limit, ..Settings::default() }
 }

@@ -1,13 +1,15 @@
 //! Tests of members that start late, vanish, leave and return.
 
-use gossip_adapter_libp2p::Config;
+use gossip_adapter_libp2p::{Admission, Config};
 
 use super::member::{Member, Settings};
 use crate::loopback::support::{fast_detection, slow_probes, until_counted, within};
 
 /// Returns a member, and a second one that has joined it. Both have the same node configuration.
 async fn pair(second: Settings) -> (Member, Member) {
-    let a = Settings { config: Config::new(second.config.node.clone()), ..Settings::default() }.start().await;
+    let a = Settings { config: Config::new(second.config.node.clone(), Admission::anyone()), ..Settings::default() }
+        .start()
+        .await;
     let b = second.start().await;
     b.join(&a.address);
     for member in [&a, &b] {

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod copies;
+mod exposure;
 mod interface;
 mod lifetimes;
 mod network;

@@ -88,7 +88,7 @@ async fn a_dual_stack_node_speaks_plain_ipv4_with_an_ipv4_node() {
         return;
     }
     let any: SocketAddr = "[::]:0".parse().unwrap();
-    let mut both = options("a", 1);
+    let mut both = options("a", 1).insecure();
     both.advertise = Some("127.0.0.1:0".parse().unwrap());
     let dual = bind(any, both).await.unwrap();
     let short = start("b").await;
@@ -119,9 +119,9 @@ async fn nodes_find_each_other_over_link_local_addresses_and_exchange_frames() {
         skip("a link-local address");
         return;
     };
-    let full = with_keys(options("a", 1), 500, addr.into()).await;
+    let full = with_keys(options("a", 1).insecure(), 500, addr.into()).await;
     // The node is bound to all addresses, and advertises one with its interface.
-    let mut everywhere = options("b", 1);
+    let mut everywhere = options("b", 1).insecure();
     everywhere.advertise = Some(addr.into());
     let empty = bind("[::]:0".parse().unwrap(), everywhere).await.unwrap();
     let mut contact = full.local_addr();
@@ -138,7 +138,7 @@ async fn a_node_on_all_addresses_exchanges_frames_with_one_on_a_named_address() 
     if lacks(Need::LoopbackRange) {
         return;
     }
-    let mut everywhere = options("a", 1);
+    let mut everywhere = options("a", 1).insecure();
     everywhere.advertise = Some(any_port());
     let keys = sized(500, 2000);
     let full = with_keys(everywhere, keys, "0.0.0.0:0".parse().unwrap()).await;

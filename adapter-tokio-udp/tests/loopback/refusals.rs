@@ -28,7 +28,7 @@ async fn an_unspecified_address_without_one_to_advertise_is_refused_with_a_hint(
 
 #[tokio::test]
 async fn an_unspecified_address_with_one_to_advertise_is_accepted() {
-    let mut told = options("a", 1);
+    let mut told = options("a", 1).insecure();
     told.advertise = Some(any_port());
     let node = bind("0.0.0.0:0".parse().unwrap(), told).await.unwrap();
     let known = node.handle().with(|node, _| node.members().iter().map(|me| *me.addr).collect::<Vec<_>>());
@@ -53,7 +53,7 @@ async fn a_damaged_snapshot_is_refused() {
 
 #[tokio::test]
 async fn an_address_of_another_machine_is_refused() {
-    let error = bind("192.0.2.1:0".parse().unwrap(), options("a", 1)).await.unwrap_err();
+    let error = bind("192.0.2.1:0".parse().unwrap(), options("a", 1).insecure()).await.unwrap_err();
     assert!(matches!(error, BindError::Socket { .. }), "{error}");
     assert!(error.to_string().contains("not one of this machine"), "{error}");
 }

@@ -9,6 +9,7 @@ use gossip_handle::{Driver, Handle};
 use crate::address::{Scope, canonical};
 use crate::create::{create_node, preparation};
 use crate::error::BindError;
+use crate::exposure::require_loopback;
 use crate::free_port::{self, First};
 use crate::launch::{Launcher, Opener};
 use crate::node::UdpNode;
@@ -68,7 +69,8 @@ pub struct Bound {
 }
 
 impl Bound {
-    /// Opens the sockets as [`bind`] does. Only the configuration and the options for the network are used.
+    /// Opens the sockets as [`bind`] does. Only the configuration and the options for the network are used. On a
+    /// network address, the options must also have the node's key or be [insecure](Options::insecure).
     ///
     /// # Errors
     /// See [`BindError`].
@@ -89,6 +91,10 @@ impl Bound {
         let guess = is_guessed.then(|| SocketAddr::new(default_source(bind).unwrap_or(Ipv4Addr::LOCALHOST.into()), 0));
         let advertise = options.advertise.or(guess);
         check_advertise(bind, advertise)?;
+        let is_confined_to_loopback = options.is_confined_to_loopback();
+        if is_confined_to_loopback {
+            require_loopback(bind, advertise)?;
+        }
 
         let scope = Scope::of([addr].into_iter().chain(options.advertise), options.scope_id);
         let (socket, listener) = get_sockets(bind, scope)?;
@@ -96,7 +102,13 @@ impl Bound {
         let bound = socket.local_addr().map_err(refused)?;
         let advertised = advertised(bound, advertise);
 
-        let opener = Opener { runtime: runtime.clone(), scope, buffer: options.socket_buffer, shards: options.shards };
+        let opener = Opener {
+            runtime: runtime.clone(),
+            scope,
+            buffer: options.socket_buffer,
+            shards: options.shards,
+            is_confined_to_loopback,
+        };
         let launcher = Launcher {
             sockets: opener.add_shards(socket).map_err(refused)?,
             opener,

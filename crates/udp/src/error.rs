@@ -5,8 +5,9 @@ use std::{error, fmt, io};
 
 use gossip_core::{ConfigError, SnapshotError};
 
+const NEEDS_FEATURE: &str = if cfg!(feature = "sealed") { "" } else { " and the `sealed` feature" };
+
 /// The reason why an adapter's `bind` failed. Nothing was started.
-#[derive(Debug)]
 #[non_exhaustive]
 pub enum BindError {
     /// The configuration is invalid.
@@ -29,6 +30,11 @@ pub enum BindError {
     Name {
         /// The name.
         name: String,
+    },
+    /// The node has no key, and other machines may reach it. See [`Options::insecure`](crate::Options::insecure).
+    KeyNeeded {
+        /// The bound or advertised address that is not a loopback address.
+        addr: SocketAddr,
     },
     /// The node is bound to all addresses, so `advertise` must name the one at which others reach it.
     AdvertiseNeeded {
@@ -75,6 +81,12 @@ impl fmt::Display for BindError {
                 "cannot use the name {name:?}: a name must be 1 to 64 bytes of letters, digits, `.`, `_` and `-`, and \
                  must fit within `membership.max_metadata`"
             ),
+            Self::KeyNeeded { addr } => write!(
+                f,
+                "refusing to use {addr} without a key, because anyone who can reach it could read and change all data; \
+                 give every node the same 32 random bytes with `options.keyring = Some(Keyring::from_keys([Some(&key)])?)`\
+                 {NEEDS_FEATURE}, or run without encryption on a trusted network with `Options::named(..).insecure()`"
+            ),
             Self::AdvertiseNeeded { bind } => {
                 write!(
                     f,
@@ -101,6 +113,13 @@ impl fmt::Display for BindError {
     }
 }
 
+/// A sentence, because `main` and `unwrap` print this form.
+impl fmt::Debug for BindError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
 fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => {
@@ -123,7 +142,11 @@ impl error::Error for BindError {
             Self::Socket { source, .. } | Self::Listener { source, .. } | Self::NoRuntime { source } => Some(source),
             #[cfg(feature = "access")]
             Self::Access(_) => None,
-            Self::KeyPair | Self::Name { .. } | Self::AdvertiseNeeded { .. } | Self::AdvertiseInvalid { .. } => None,
+            Self::KeyPair
+            | Self::Name { .. }
+            | Self::KeyNeeded { .. }
+            | Self::AdvertiseNeeded { .. }
+            | Self::AdvertiseInvalid { .. } => None,
         }
     }
 }

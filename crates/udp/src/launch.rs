@@ -8,6 +8,7 @@ use async_channel::Sender;
 use gossip_handle::{Driver, Handle, logging};
 
 use crate::address::{LocalAddr, Scope};
+use crate::exposure::require_loopback;
 use crate::node::UdpNode;
 use crate::own_address::{Follow, OwnAddress};
 use crate::resolver::Resolver;
@@ -24,6 +25,7 @@ pub(crate) struct Opener<R> {
     pub(crate) scope: Scope,
     pub(crate) buffer: usize,
     pub(crate) shards: usize,
+    pub(crate) is_confined_to_loopback: bool,
 }
 
 impl<R: Runtime> Opener<R> {
@@ -37,6 +39,9 @@ impl<R: Runtime> Opener<R> {
 
     /// Opens all sockets at a new address. If there is a stream lane, its new listener is sent through `lane`.
     fn reopen(&self, addr: SocketAddr, lane: &Sender<R::Listener>) -> io::Result<Sockets<R::Datagrams>> {
+        if self.is_confined_to_loopback {
+            require_loopback(addr, None).map_err(io::Error::other)?;
+        }
         let sockets = self.add_shards(self.socket(addr, false)?)?;
         if !lane.is_closed() {
             _ = lane.force_send(self.runtime.listener(listen(addr, self.scope)?)?);

@@ -4,6 +4,7 @@
 
 #[cfg(any(feature = "tokio", feature = "smol", feature = "libp2p", feature = "testing"))]
 mod blocking_pool;
+mod exposure;
 #[cfg(any(feature = "tokio", feature = "smol"))]
 mod own_thread;
 mod runtime;
@@ -83,4 +84,6 @@ pub struct Plan {
     pub(crate) binds_like_contact: bool,
     /// The interface whose address the member follows, and the call that chooses its address in place of the present one.
     pub(crate) interface: Option<(String, ChooseAddress)>,
+    /// The member may use a network address without a key.
+    pub(crate) is_insecure: bool,
 }

@@ -37,7 +37,7 @@ struct Bench {
 
 impl Bench {
     fn new(budget: Option<usize>) -> Self {
-        let mut config = Config::new(gossip_core::Config::lan());
+        let mut config = Config::new(gossip_core::Config::lan(), Admission::anyone());
         config.max_connections = budget;
         config.max_queued_datagrams = 2;
         config.max_queued_frames = 1;

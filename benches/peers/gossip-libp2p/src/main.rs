@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 
 use futures_lite::StreamExt as _;
-use gossip_adapter_libp2p::{Behaviour, Class, Config, Event, Libp2pPeer, MemberChange, Scope, gossip_core};
+use gossip_adapter_libp2p::{Admission, Behaviour, Class, Config, Event, Libp2pPeer, MemberChange, Scope, gossip_core};
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::SwarmEvent;
@@ -21,7 +21,10 @@ async fn main() -> Result {
     let mut swarm = SwarmBuilder::with_existing_identity(key(control.bind.port()))
         .with_tokio()
         .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)?
-        .with_behaviour(|key| Ok(Behaviour::new(key.public().to_peer_id(), Config::new(gossip_core::Config::lan()))?))?
+        .with_behaviour(|key| {
+            let config = Config::new(gossip_core::Config::lan(), Admission::anyone());
+            Ok(Behaviour::new(key.public().to_peer_id(), config)?)
+        })?
         .build();
     swarm.listen_on(multiaddr(control.bind))?;
     let handle = swarm.behaviour().handle().clone();

@@ -37,8 +37,7 @@ impl Behaviour {
         Self { admission: node.admission().clone(), node: Some(node).into(), requests }
     }
 
-    /// Returns the list of peers that may take part. It allows everyone at first, so restrict it before you poll the
-    /// swarm. Keep a clone to change it later.
+    /// Returns the list of peers that may take part. Keep a clone to change it while the swarm runs.
     pub fn admission(&self) -> &Admission {
         &self.admission
     }
