@@ -28,6 +28,14 @@ fn hint_with_flags(cause: Cause) -> Option<&'static str> {
         Cause::NoKeyring => Some(
             "use `gossip invite --new HOST` to create an encrypted cluster, or `--join` to join an unencrypted one",
         ),
+        Cause::MissingKey => Some(
+            "pass the cluster's invite or keyring with GOSSIP_INVITE, --invite-file or --keyring; to disable encryption, \
+             restart the agent once with --force and --insecure",
+        ),
+        Cause::UnrelatedKey => Some(
+            "use the invite or keyring of this member's own cluster; if the member has missed a whole key rotation, or \
+             should move its data to the other cluster, restart the agent once with --force",
+        ),
         Cause::NoKeyPair => Some("give the agent a key pair with --identity FILE"),
         Cause::KeyPairFile => Some("run `gossip keygen --identity FILE` to create a key pair for a member"),
         Cause::ForeignPass => Some("run `gossip admit --cluster LABEL FILE ID` to issue a new one"),

@@ -14,6 +14,7 @@ use gossip_member::Profile;
 use tracing::Instrument as _;
 
 use crate::cancelled_starts::Attempt;
+use crate::disk::KeyFile;
 use crate::error::{Error, Result};
 use crate::mesh::Mesh;
 #[cfg(feature = "encryption")]
@@ -36,6 +37,9 @@ pub(crate) struct Wishes {
     pub(crate) plan: Plan,
     cluster: Option<String>,
     is_bound: bool,
+    is_forced: bool,
+    /// The keyring keeps other local users out, but belongs to no particular cluster.
+    pub(crate) has_local_key: bool,
     has_stream_lane: bool,
     pub(crate) has_inbox: bool,
     pub(crate) has_own_thread: bool,
@@ -96,6 +100,8 @@ impl<T: Transport> Builder<T> {
             plan,
             cluster: None,
             is_bound: false,
+            is_forced: false,
+            has_local_key: false,
             has_stream_lane: true,
             has_inbox: false,
             has_own_thread: false,
@@ -213,9 +219,22 @@ impl<T: Transport> Builder<T> {
     /// Persists keys, tasks, votes and the ids of received messages in a directory, which is created if it is missing.
     /// A write is acknowledged once it is on disk. On Windows choose a private directory: the files inherit its access
     /// control list. A relative path is resolved once, at the start.
+    ///
+    /// Once it has been used with a key, the directory belongs to that cluster: see [`Builder::force`].
     #[cfg(feature = "data-dir")]
     pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.wishes.plan.data_dir = Some(path.into());
+        self
+    }
+
+    /// Starts even if the data directory was used with a key, and the member now has none or an unrelated one. The
+    /// member then replicates the directory's data to its new cluster.
+    ///
+    /// Use it for a single start, for example if the member has missed a whole key rotation. It does not affect later
+    /// changes to the running member's keys.
+    #[cfg(feature = "data-dir")]
+    pub fn force(mut self) -> Self {
+        self.wishes.is_forced = true;
         self
     }
 
@@ -239,6 +258,14 @@ impl<T: Transport> Builder<T> {
     pub fn keyring(mut self, keyring: Keyring) -> Self {
         self.wishes.secrets.keyring = Some(Ok(keyring));
         self
+    }
+
+    /// Encrypts with the agent's generated key for loopback. The data directory treats it as no key.
+    #[cfg(feature = "encryption")]
+    #[doc(hidden)]
+    pub fn local_keyring(mut self, keyring: Keyring) -> Self {
+        self.wishes.has_local_key = true;
+        self.keyring(keyring)
     }
 
     /// Joins using an invite (join token), which provides contacts, the cluster label and the keyring. An explicitly
@@ -294,8 +321,8 @@ impl<T: Transport> Builder<T> {
     /// [`Mesh::ready`] does. If this future is dropped, the next start waits until the directory and the port are free.
     ///
     /// # Errors
-    /// Returns an error if a setting is invalid, or the data directory or a socket cannot be opened. Nothing is left
-    /// running in that case.
+    /// Returns an error if a setting is invalid, the data directory or a socket cannot be opened, or the key is missing
+    /// or belongs to another cluster than the data. Nothing is left running in that case.
     pub async fn start(self) -> Result<Mesh<T::Address>> {
         #[cfg(any(feature = "tokio", feature = "smol"))]
         if self.wishes.has_own_thread {
@@ -308,9 +335,18 @@ impl<T: Transport> Builder<T> {
     pub(crate) async fn start_on(mut self, runtime: Arc<dyn Runtime>) -> Result<Mesh<T::Address>> {
         self.wishes.check()?;
         let (attempt, token) = Attempt::begin(&self.wishes, &*runtime).await;
+        let key_file = self.wishes.absolute_data_dir().map(|folder| KeyFile { folder });
+        let has_local_key = self.wishes.has_local_key;
+        let key_check = self.wishes.check_stored_keys(key_file.clone(), &runtime).await;
         let start = Start::new(self.wishes, runtime, token).await?;
+        // A directory that cannot be opened at all has the more helpful error.
+        key_check?;
+
         let span = start.span.clone();
         let mesh = self.transport.start(start).instrument(span).await?;
+        if let Some(file) = key_file {
+            mesh.shared.attach_key_file(file, has_local_key);
+        }
         attempt.finish();
         Ok(mesh)
     }
@@ -320,6 +356,13 @@ impl Wishes {
     /// Files are opened by path after the start too, when the process may have changed its working directory.
     pub(crate) fn absolute_data_dir(&self) -> Option<PathBuf> {
         self.plan.data_dir.as_ref().map(|folder| std::path::absolute(folder).unwrap_or_else(|_| folder.clone()))
+    }
+
+    async fn check_stored_keys(&self, file: Option<KeyFile>, runtime: &Arc<dyn Runtime>) -> Result<()> {
+        let Some(file) = file.filter(|_| !self.is_forced) else { return Ok(()) };
+        let prefix = format!("cannot use the data directory {}: ", file.folder.display());
+        let stored = runtime.unblock(move || file.read()).await??;
+        stored.check(self).map_err(|mismatch| Error::of_mismatch(mismatch).prefixed(&prefix))
     }
 
     /// Completes the node's configuration, and checks all settings.

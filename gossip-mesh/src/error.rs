@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use gossip_core::broadcast::BroadcastError;
 use gossip_core::kv::KvError;
-use gossip_member::ProfileError;
+use gossip_member::{KeyMismatch, ProfileError};
 
 /// The result of a call to this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -63,6 +63,10 @@ pub enum Cause {
     OtherName,
     /// The member has no keyring.
     NoKeyring,
+    /// The member's data belongs to an encrypted cluster, and the member was given no key.
+    MissingKey,
+    /// The keyring or invite shares no key with the one that the member's data was used with.
+    UnrelatedKey,
     /// The member has no key pair.
     NoKeyPair,
     /// The key pair file cannot be read.
@@ -160,6 +164,15 @@ impl Error {
 
     pub(crate) fn of_profile(error: ProfileError) -> Self {
         Self::invalid(&error.message).hint(error.hint).with_source(error)
+    }
+
+    pub(crate) fn of_mismatch(mismatch: KeyMismatch) -> Self {
+        let (cause, exception) = match mismatch {
+            KeyMismatch::Missing => (Cause::MissingKey, "to disable encryption"),
+            _ => (Cause::UnrelatedKey, "if the member has missed a whole key rotation, or should move its data"),
+        };
+        let hint = format!("use the keyring or invite of its own cluster; {exception}, start it once with `.force()`");
+        Self::of(ErrorKind::Invalid, mismatch).hint(hint).caused_by(cause)
     }
 
     pub(crate) fn of_key(key: &str, error: KvError) -> Self {

@@ -83,12 +83,6 @@ impl<P: Address> Mesh<P> {
         self.with(|services, _, now| services.handle_reload(now, has_succeeded));
     }
 
-    /// Tells whether this member has no key although its data directory was used with one.
-    #[doc(hidden)]
-    pub fn report_missing_key(&self, is_missing: bool) {
-        self.with(|services, _, now| services.handle_missing_key(now, is_missing));
-    }
-
     /// Returns the state of the data directory, if there is one.
     pub fn disk(&self) -> Option<DiskState> {
         let bytes = self.shared.disk.files()?.bytes();

@@ -1,5 +1,7 @@
 //! An invite is all that a member needs, and survives the ways in which people pass it on.
 
+mod other_clusters;
+
 use gossip_mesh::secrets::Keyring;
 use gossip_mesh::{Invite, Mesh};
 

@@ -91,6 +91,23 @@ class AgentTest(Case):
         with mock.patch.dict(os.environ, GOSSIP_INVITE=""), self.assertRaisesRegex(InvalidInput, "set but empty"):
             Mesh.join(bind=LOOPBACK)
 
+    async def test_a_directory_that_has_joined_a_cluster_founds_another_only_by_force(self) -> None:
+        await self.member("a")
+        folder = self.folder / "b"
+        b = await self.member("b", data_dir=folder)
+        await b.set("model", "large")
+        await b.close()
+
+        with self.assertRaisesRegex(InvalidInput, "belongs to an encrypted cluster"):
+            await Mesh.join(bind=LOOPBACK, data_dir=folder)
+        self.assertFalse((folder / "invite").exists())
+
+        for args in (["--force"], []):
+            async with Mesh.join(bind=LOOPBACK, data_dir=folder, args=args) as moved:
+                self.assertEqual(await moved.get("model"), "large")
+        with self.assertRaisesRegex(InvalidInput, "shares no key"):
+            await Mesh.join(self.invite, bind=LOOPBACK, data_dir=folder)
+
     async def test_a_child_without_the_invite_founds_no_cluster_of_its_own(self) -> None:
         withheld = mock.patch.dict(os.environ, GOSSIP_INVITE="", GOSSIP_INVITE_WITHHELD="1")
         with withheld, self.assertRaisesRegex(InvalidInput, "does not pass GOSSIP_INVITE"):

@@ -29,8 +29,10 @@ pub(super) fn prepare(args: &AgentArgs, settings: &Settings) -> Result<Setup, Fa
     let defaults = Defaults::choose(args, has_key, &endpoints.reach(settings)?)?;
 
     let mut builder = endpoints.apply(builder(args, settings));
-    let keyring = if defaults.uses_local_key { Some(defaults::local_keyring()?) } else { keyring };
     builder = keyring.into_iter().fold(builder, Builder::keyring);
+    if defaults.uses_local_key {
+        builder = builder.local_keyring(defaults::local_keyring()?);
+    }
     if let Some(Signing { key, roster }) = &signing {
         builder = builder.identity(key.clone(), roster.clone());
     }
@@ -53,12 +55,21 @@ fn builder(args: &AgentArgs, settings: &Settings) -> Builder {
     builder = settings.invite.iter().cloned().fold(builder, Builder::invite);
     builder = file.agent.committee.get().into_iter().fold(builder, Builder::committee);
     builder = file.agent.tags.iter().fold(builder, |builder, (key, value)| builder.tag(key, value));
+    if args.insecure {
+        builder = builder.insecure();
+    }
+    if args.force {
+        builder = builder.force();
+    }
     if args.name.is_none() { builder.prefer_stored_name() } else { builder }
 }
 
 /// Warns of settings that are valid, but rarely meant.
 pub(super) fn warn_of_likely_mistakes(args: &AgentArgs, settings: &Settings) {
     settings.file.agent.committee.warn_if_fragile();
+    if args.force {
+        tracing::warn!("--force accepts a missing key or that of another cluster, so remove it before the next start");
+    }
     for tag in args.tag.iter().filter(|tag| tag.split_once(',').is_some_and(|(_, rest)| rest.contains('='))) {
         tracing::warn!("--tag {tag:?} is one tag with a comma in its value; repeat --tag for several tags");
     }

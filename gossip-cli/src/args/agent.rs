@@ -79,6 +79,10 @@ pub(crate) struct AgentArgs {
     /// read and write everything, and run tasks. Same as GOSSIP_INSECURE=1
     #[arg(long)]
     pub(crate) insecure: bool,
+    /// Start even if the data directory was used with a key, and the key is now missing or unrelated. The directory's
+    /// data then joins the new cluster. Pass it for one start only; it does not apply to reloads
+    #[arg(long)]
+    pub(crate) force: bool,
     /// Name of this member, unique in the cluster. Default: the one in the data directory, else the host name and a
     /// suffix
     #[arg(long)]

@@ -67,38 +67,39 @@ fn key_that_cannot_be_saved_is_a_warning() {
 }
 
 #[test]
-fn reload_warns_of_another_clusters_invite_but_not_of_an_adoption() {
+fn reload_refuses_another_clusters_invite_but_not_an_adoption() {
     let Some(cluster) = Cluster::bootstrap(Site::new(), "127.0.43.16") else { return };
     let founder = &cluster.founder;
     let reload = |invite: String| {
         cluster.site.file("a.invite", invite);
-        founder.run(&["reload"]).ok().stderr
+        founder.run(&["reload"])
     };
     let key = |name| cluster.site.arg(name);
 
-    assert_eq!(reload(cluster.run(&["invite"]).ok().stdout), "");
-    assert_eq!(reload(founder.run(&["invite", "--adopt", "--admin", &key("new.key")]).ok().stdout), "");
-    assert!(!founder.log().contains("another admin"));
+    reload(cluster.run(&["invite"]).ok().stdout).ok();
+    reload(founder.run(&["invite", "--adopt", "--admin", &key("new.key")]).ok().stdout).ok();
 
     let foreign = gossip(&["invite", "--new", "127.0.43.17", "--admin", &key("other.key")]).ok().stdout;
-    assert!(reload(foreign).contains("warning: the invite is from another admin"));
-    wait_for_log(founder, "another admin");
-    assert_eq!(founder.run(&["reload"]).ok().stderr, "");
+    reload(foreign).refused(2, &["shares no key", "--force"]);
+    founder.run(&["rotate", "--admin", &key("new.key")]).ok();
 }
 
 #[test]
-fn reload_warns_of_an_unrelated_keyring() {
+fn reload_refuses_an_unrelated_keyring_even_after_a_forced_start() {
     let site = Site::new();
     let [first, second] = ["first", "second"].map(|name| {
         gossip(&["keygen", &site.arg(name)]).ok();
         fs::read_to_string(site.path(name)).unwrap()
     });
-    let agent = site.start("a", &["--keyring", &site.arg("first")]);
-    let warns = |keyring: &str| {
+    let agent = site.start("a", &["--keyring", &site.arg("first"), "--force"]);
+    let reload = |keyring: &str| {
         fs::write(site.path("first"), keyring).unwrap();
-        agent.run(&["reload"]).ok().stderr.contains("shares no key")
+        agent.run(&["reload"])
     };
 
-    assert!(!warns(&format!("{second}{first}")) && !warns(&second));
-    assert!(warns(&first));
+    reload(&format!("{second}{first}")).ok();
+    reload(&second).ok();
+    reload(&first).refused(2, &["shares no key"]);
+    reload("unsealed").refused(2, &["encrypted cluster"]);
+    assert_eq!(reload(&second).ok().stdout, reload(&second).ok().stdout, "the refusals have changed nothing");
 }

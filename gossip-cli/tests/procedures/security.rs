@@ -39,8 +39,12 @@ impl Cluster {
         }
     }
 
-    /// Starts or restarts a member with its key pair and the members file.
     fn start_signed(&mut self, name: &'static str) {
+        self.start_signed_with(name, &[]);
+    }
+
+    /// Starts or restarts a member with its key pair and the members file.
+    fn start_signed_with(&mut self, name: &'static str, more: &[&str]) {
         if self.agents.contains_key(name) {
             self.stop(name);
         }
@@ -53,7 +57,7 @@ impl Cluster {
         let id = self.key_pair(name);
         let pair = self.site.arg(&format!("{name}.pair"));
         let members = self.site.arg("members");
-        self.start(name, &["--identity", &pair, "--members", &members]);
+        self.start(name, &[&["--identity", &pair, "--members", &members], more].concat());
         for agent in self.agents.values() {
             agent.poll("the new id", |agent| {
                 (agent.get(&format!("/v1/members?name={name}"))["members"][0]["id"] == id).then_some(())
@@ -129,17 +133,13 @@ fn ending_encryption() {
     cluster.stop("c");
     for name in ["c", "off"] {
         fs::remove_file(cluster.site.path(&format!("{name}.ring"))).unwrap();
-        cluster.start(name, &[]);
     }
-    assert!(!has_problem(&cluster.agents["c"], "unencrypted"));
+    cluster.start("c", &[]);
 
-    // This member has missed the procedure, so it warns until the operator confirms.
-    let off = &cluster.agents["off"];
-    off.run(&["reload"]).ok();
-    assert!(has_problem(off, "unencrypted"));
-    fs::remove_file(cluster.site.path("off.data/encrypted")).unwrap();
-    off.run(&["reload"]).ok();
-    assert!(!has_problem(off, "unencrypted"));
+    // This member has missed the procedure, so the operator must confirm.
+    let data = cluster.site.arg("off.data");
+    cluster.site.agent_that_fails("off", &["--data-dir", &data]).refused(2, &["encrypted cluster", "--force"]);
+    cluster.start("off", &["--force"]);
     cluster.assert_works(&SEATS);
 }
 
@@ -153,6 +153,10 @@ fn changing_the_key() {
     cluster.await_keyring(&SEATS, "nothing to do");
 
     cluster.write_keyring("off", &["new"]);
+    let options = ["--data-dir", &cluster.site.arg("off.data"), "--keyring", &cluster.site.arg("off.ring")];
+    cluster.site.agent_that_fails("off", &options).refused(2, &["shares no key", "--force"]);
+    cluster.start("off", &["--force"]);
+    cluster.stop("off");
     cluster.start("off", &[]);
     cluster.assert_works(&SEATS);
 }
@@ -167,7 +171,8 @@ fn changing_the_key_by_invites() {
         }
         cluster.await_keyring(&SEATS, words);
     }
-    cluster.start_invited("off");
+    let invite = cluster.site.arg("invite");
+    cluster.start("off", &["--invite-file", &invite, "--force"]);
     cluster.assert_works(&SEATS);
 }
 
@@ -184,7 +189,7 @@ fn removing_a_machine_with_a_key_pair() {
     cluster.change_keyring(&staying, &["new"]);
 
     cluster.write_keyring("off", &["new"]);
-    cluster.start_signed("off");
+    cluster.start_signed_with("off", &["--force"]);
     cluster.assert_works(&staying);
     assert_ne!(removed.run(&["get", "--agreed", "config", "--timeout", "500ms"]).code, 0);
 }

@@ -4,13 +4,14 @@ pub(crate) mod backlog;
 #[cfg_attr(all(any(unix, windows), feature = "data-dir"), path = "files.rs")]
 #[cfg_attr(not(all(any(unix, windows), feature = "data-dir")), path = "no_files.rs")]
 mod files;
+mod key_file;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use gossip_core::{Instant, Node};
-use gossip_member::{Services, Stored};
+use gossip_member::{ClusterKeys, Services, Stored};
 use tokio::sync::{oneshot, watch};
 
 use crate::lock;
@@ -18,6 +19,7 @@ use crate::mesh::Shared;
 use crate::transport::Address;
 use backlog::Backlog;
 pub(crate) use files::{Files, SeenFile};
+pub(crate) use key_file::KeyFile;
 
 /// Time for which a member whose runtime has shut down waits for the writes that are still running.
 const ORPHANED_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,6 +42,8 @@ pub(crate) struct Disk {
     /// Writers whose write is not on disk yet, by its ticket. Locked after the node.
     writers: Mutex<BTreeMap<u64, oneshot::Sender<Saved>>>,
     pub(crate) backlog: Backlog,
+    /// Set once a member with a data directory has started. Locked before the node.
+    key_file: Mutex<Option<KeyFile>>,
     /// Has a receiver for each [`Lent`].
     loans: watch::Sender<()>,
 }
@@ -65,6 +69,7 @@ impl Disk {
             files: Mutex::new(files.map(Arc::new)),
             writers: Mutex::default(),
             backlog: Backlog::default(),
+            key_file: Mutex::default(),
             loans: watch::Sender::new(()),
         }
     }
@@ -111,6 +116,24 @@ impl<P: Address> Shared<P> {
         }
     }
 
+    /// Records the keys with which the member has started. A local key is recorded as none.
+    pub(crate) fn attach_key_file(&self, file: KeyFile, has_local_key: bool) {
+        if has_local_key {
+            write_keys(&file, &ClusterKeys::None);
+        } else {
+            *lock(&self.disk.key_file) = Some(file);
+            self.store_cluster_keys();
+        }
+    }
+
+    /// Records the node's present keys in the data directory, if there is one. It blocks, but writes only a change.
+    pub(crate) fn store_cluster_keys(&self) {
+        let file = lock(&self.disk.key_file);
+        if let (Some(file), Some(_directory_lock)) = (&*file, self.disk.files()) {
+            write_keys(file, &self.handle.inspect(|node, _| ClusterKeys::of(node)));
+        }
+    }
+
     /// Returns why writes fail, given the reason that the member sees.
     pub(crate) fn disk_failure(&self, reason: String) -> String {
         if self.disk.backlog.is_late(self.runtime.now()) { backlog::REASON.into() } else { reason }
@@ -123,5 +146,12 @@ impl<P: Address> Shared<P> {
             services.handle_room(now, room);
             f(services, node, now)
         })
+    }
+}
+
+/// A failure is only logged, because a full disk must not prevent the rotation of a stolen key.
+fn write_keys(file: &KeyFile, keys: &ClusterKeys) {
+    if let Err(error) = file.write(keys) {
+        warn!("cannot record the key ids in {}, so the next start may reject the key: {error}", file.folder.display());
     }
 }

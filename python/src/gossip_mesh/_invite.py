@@ -9,7 +9,7 @@ import subprocess
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from .errors import from_agent
+from .errors import InvalidInput, from_agent
 
 _DEFAULT_PORT = 7946
 _CONTACT = 3
@@ -68,6 +68,16 @@ def _free_port(host: str, wanted: int) -> int:
 
 def kept_invite(options: dict[str, str]) -> Path | None:
     return Path(options["data-dir"], "invite") if "data-dir" in options else None
+
+
+def refuse_second_cluster(options: dict[str, str]) -> None:
+    """A directory that has joined an encrypted cluster must not get the invite of a new one."""
+    folder = options.get("data-dir")
+    if folder is not None and any(Path(folder, name).exists() for name in ("encrypted", "access")):
+        raise InvalidInput(
+            f"the data directory {folder} belongs to an encrypted cluster, but there is no invite",
+            'pass the invite or set GOSSIP_INVITE; to create a new cluster with this data, pass args=["--force"] once',
+        )
 
 
 def found(binary: str, options: dict[str, str]) -> str:

@@ -39,8 +39,6 @@ pub(crate) struct EventProblems<P> {
     partition: Option<Partition>,
     /// When a reload first failed since the last successful one.
     pub(crate) reload_refused_at: Option<Instant>,
-    /// Since when this member has run without a key although its data directory was used with one.
-    pub(crate) unencrypted_since: Option<Instant>,
     /// Why the cluster key could not be saved.
     pub(crate) unsaved_key: Option<WriteFailure>,
     /// The reasons why packets cannot reach contacts, by the contact's name.
@@ -54,7 +52,6 @@ impl<P> Default for EventProblems<P> {
             foreign_key: None,
             partition: None,
             reload_refused_at: None,
-            unencrypted_since: None,
             unsaved_key: None,
             obstacles: BTreeMap::new(),
         }
@@ -110,10 +107,11 @@ impl<P: Peer> EventProblems<P> {
         });
         let partition = self.partition.as_ref().and_then(|partition| partition.problem(node));
         let reload = self.reload_refused_at.map(super::refused_reload);
-        let encryption = self.unencrypted_since.map(super::unencrypted);
         #[cfg(feature = "identities")]
-        let encryption = encryption.or_else(|| super::key_rotation(node));
+        let key_rotation = super::key_rotation(node);
+        #[cfg(not(feature = "identities"))]
+        let key_rotation = None;
         let unsaved_key = self.unsaved_key.as_ref().map(super::unsaved_key);
-        [partition, gaps, foreign_key, reload, encryption, unsaved_key].into_iter().flatten()
+        [partition, gaps, foreign_key, reload, key_rotation, unsaved_key].into_iter().flatten()
     }
 }

@@ -80,13 +80,6 @@ impl<P: Peer> Services<P> {
         *failure = crate::disk::WriteFailure::after_write(failure.take(), now, result);
     }
 
-    /// Records whether this member runs without a key although its data directory was used with one, which is reported
-    /// as a problem.
-    pub fn handle_missing_key(&mut self, now: Instant, is_missing: bool) {
-        let since = self.event_problems.unencrypted_since.unwrap_or(now);
-        self.event_problems.unencrypted_since = is_missing.then_some(since);
-    }
-
     /// Records the driver's explanation of why packets cannot reach a contact. It becomes the advice in that contact's
     /// problem.
     pub fn handle_obstacle(&mut self, contact: &str, obstacle: Option<String>) {
