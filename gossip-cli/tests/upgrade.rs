@@ -329,11 +329,16 @@ fn services() -> impl Iterator<Item = (Site, Value)> {
     unpacked("service-killed").chain(unpacked("service-stopped"))
 }
 
+/// These directories were encrypted, so they need their key.
+fn start_service(site: &Site) -> Agent {
+    site.start("a", &["--invite-file", &site.arg("invite"), "--data-dir", &site.arg("data")])
+}
+
 #[test]
 fn a_released_inbox_keeps_its_unread_messages() {
     for (site, before) in services() {
-        stop(start(&site));
-        let agent = start(&site);
+        stop(start_service(&site));
+        let agent = start_service(&site);
         let inbox = agent.stream(&["inbox"]);
         for text in before["messages"].as_array().unwrap() {
             let message = inbox.next("a message", |line| line["event"] != "start");
@@ -347,8 +352,8 @@ fn a_released_inbox_keeps_its_unread_messages() {
 fn released_large_tasks_keep_their_inputs_and_results() {
     let input = "a large task\n".repeat(20_000);
     for (site, before) in services() {
-        stop(start(&site));
-        let agent = start(&site);
+        stop(start_service(&site));
+        let agent = start_service(&site);
         let _worker = agent.stream_of_text(&["work", "--can", "later", "--", "cat"]);
         let result = |task: &str| agent.run(&["task", "result", "--wait", before[task].as_str().unwrap()]).ok().stdout;
         assert!(result("done") == input.to_uppercase());
@@ -359,8 +364,8 @@ fn released_large_tasks_keep_their_inputs_and_results() {
 #[test]
 fn a_released_invite_has_its_key_and_a_released_folder_its_verdicts() {
     for (site, before) in services() {
-        stop(start(&site));
-        let a = site.start("a", &["--invite-file", &site.arg("invite"), "--data-dir", &site.arg("data")]);
+        stop(start_service(&site));
+        let a = start_service(&site);
         let _b = site.start("b", &["--invite-file", &site.arg("invite"), "--join", a.addr()]);
         a.wait_for_alive(&["b"]);
         assert_eq!(a.ask(&["keyring"])["lines"][0]["key"], before["keyring"]["lines"][0]["key"]);
@@ -382,7 +387,7 @@ fn a_released_report_goes_on() {
         before["hours"].as_array_mut().unwrap().iter_mut().for_each(|hour| hour["from_ms"] = now_ms.into());
         site.file("data/report.json", before.to_string());
 
-        let report = start(&site).ask(&["report"]);
+        let report = start_service(&site).ask(&["report"]);
         let [now, before] = [&report, &before].map(|report| &report["total"]["counts"]);
         assert_eq!(now["starts"], before["starts"].as_u64().unwrap() + 1);
         assert_eq!(now["tasks_submitted"], before["tasks_submitted"].as_u64().unwrap());
