@@ -226,6 +226,20 @@ fn members_that_are_down_count_only_in_a_minority() {
     }
 }
 
+#[test]
+fn a_member_that_joins_during_a_survey_does_not_count() {
+    let mut cluster = linked(3);
+    cluster.paused.insert(3);
+    let id = send(&mut cluster);
+    survey(&mut cluster, id, Survey::until(1.0));
+    cluster.start(4, 1, Config::lan());
+    cluster.with(4, |node, now| node.join(now, 1)).unwrap();
+    cluster.until(1, "it has joined", |cluster| cluster.nodes[&1].members().live() == 4);
+    cluster.paused.clear();
+    cluster.run(2);
+    assert_eq!(ended(&cluster, id), Some(Coverage { have: 2, asked: 2, members: 2 }));
+}
+
 /// Publishes a payload that is sent in parts, and starts a survey of it.
 fn survey_large(cluster: &mut Cluster, options: Survey) -> MessageId {
     let id = cluster.with(1, |node, now| node.broadcasts_mut(now).send(b"t", &vec![7; 200_000])).unwrap();
@@ -263,7 +277,7 @@ fn a_large_message_is_covered_only_once_its_payload_has_arrived() {
 }
 
 #[test]
-fn only_the_default_timeout_restarts_while_a_member_is_downloading() {
+fn only_the_default_timeout_is_extended_while_a_member_is_downloading() {
     for (options, has_ended) in [(Survey::default(), false), (Survey::default().within(Duration::from_secs(10)), true)]
     {
         let mut cluster = linked(3);

@@ -340,7 +340,7 @@ pub(crate) struct PublishArgs {
     /// Wait until this fraction of the other members, 0 to 1, has the message with 95 % confidence
     #[arg(long, value_name = "SHARE", value_parser = share)]
     pub(crate) wait_coverage: Option<f64>,
-    /// Maximum time to wait, such as 500ms or 5s, up to 60s. Default: 10s
+    /// Maximum time to wait, such as 500ms or 5s, up to 60s. Default: 10s, or longer while members are downloading
     #[arg(long, value_name = "TIME", requires = "wait_coverage", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
 }

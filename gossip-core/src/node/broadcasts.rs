@@ -12,7 +12,7 @@ impl<P: Peer> Node<P> {
     /// Returns a handle for publishing messages and managing subscriptions.
     pub fn broadcasts_mut(&mut self, now: Instant) -> BroadcastsMut<'_, P> {
         #[cfg(feature = "kv")]
-        let is_searching = self.shared.table.live().len() <= 1 && self.kv.is_joining;
+        let is_searching = self.kv.startup == crate::kv::Completeness::Searching;
         #[cfg(not(feature = "kv"))]
         let is_searching = self.shared.table.live().len() <= 1 && self.membership.is_joining();
         BroadcastsMut::new(&mut self.broadcast, &self.membership, self.shared.cx(now), is_searching)

@@ -152,11 +152,6 @@ impl<P: Peer> Bulk<P> {
         self.bodies.get(short).map(|body| body.parts())
     }
 
-    /// Returns when a payload was last requested, extended or confirmed, or `None` if it is not stored.
-    pub(in crate::broadcast) fn last_used(&self, short: ShortId) -> Option<Instant> {
-        self.bodies.get(short).map(|body| body.touched)
-    }
-
     pub(in crate::broadcast) fn is_confirmed(&self, short: ShortId) -> bool {
         self.bodies.get(short).is_some_and(|body| body.is_confirmed)
     }

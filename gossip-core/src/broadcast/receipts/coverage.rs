@@ -77,15 +77,14 @@ impl Coverage {
 pub struct Survey {
     pub(crate) sample: usize,
     pub(crate) share_ppm: u32,
-    /// `None` stands for the default timeout, which restarts on progress.
+    /// `None` stands for the default timeout, which is extended during downloads.
     pub(crate) within: Option<core::time::Duration>,
 }
 
 impl Default for Survey {
     /// Polls up to 32 members until all of them have the message, with a timeout of ten seconds.
     ///
-    /// The timeout restarts whenever a member requests the message's large payload from this node, for at most
-    /// `broadcast.history`.
+    /// While a sampled member is downloading the message's large payload, the timeout is `broadcast.history` instead.
     fn default() -> Self {
         Self { sample: MIN_SURVEYED, share_ppm: ONE as u32, within: None }
     }

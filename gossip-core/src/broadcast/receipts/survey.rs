@@ -73,10 +73,12 @@ struct ActiveSurvey {
     token: u16,
     share_ppm: u32,
     ends: Instant,
-    /// The limit up to which requests for the payload postpone `ends`.
-    ends_at_latest: Instant,
+    /// The deadline that applies instead of `ends` while a sampled member is downloading the payload.
+    download_ends: Instant,
     next: Instant,
     asked: Vec<SampledMember>,
+    /// Number of members that the sample was drawn from, less those that were dropped from it since.
+    population: usize,
     /// Number of live members that do not take part in broadcasts.
     excluded: usize,
     /// Number of members that counted towards the cluster's size when the survey started, but were not live.
@@ -165,10 +167,11 @@ impl<P: Peer> Broadcast<P> {
             token: self.tokens.take(),
             share_ppm: survey.share_ppm,
             ends: cx.now + survey.within.unwrap_or(DEFAULT_TIMEOUT),
-            ends_at_latest: cx.now + survey.within.unwrap_or(cx.config.broadcast.history),
+            download_ends: cx.now + survey.within.unwrap_or(cx.config.broadcast.history.max(DEFAULT_TIMEOUT)),
             next: if asked.is_empty() { cx.now } else { next },
             coverage: Coverage::of_sample(0, asked.len(), others, unreachable),
             asked,
+            population: others,
             excluded,
             unreachable_at_start: unreachable,
             down_at_start: cx.table.down().len(),
@@ -182,9 +185,6 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn advance_surveys(&mut self, cx: &mut Cx<'_, P>) {
         let now = cx.now;
         for survey in self.receipts.surveys.0.iter_mut().filter(|survey| !survey.done && survey.next <= now) {
-            if let Some(requested_at) = self.bulk.last_used(survey.short) {
-                survey.ends = survey.ends.max(survey.ends_at_latest.min(requested_at + DEFAULT_TIMEOUT));
-            }
             survey.evaluate(cx);
             if survey.done {
                 cx.events.push(Event::Coverage(survey.id, survey.coverage));
@@ -216,22 +216,31 @@ impl ActiveSurvey {
 
     /// Updates the coverage, and ends the survey if it has its result.
     fn evaluate<P: Peer>(&mut self, cx: &Cx<'_, P>) {
+        let before = self.asked.len();
         self.asked.retain(|asked| asked.has_all() || cx.table.is_member(asked.row, asked.member));
         let sampled = self.asked.len();
         self.asked.retain(|asked| asked.has_all() || cx.table.row(asked.row).has_broadcast());
         self.excluded += sampled - self.asked.len();
+        self.population = self.population.saturating_sub(before - self.asked.len());
 
         let have = self.asked.iter().filter(|asked| asked.has_all()).count();
-        let live = cx.table.live().len().saturating_sub(1 + self.excluded);
+        // Members that have joined since the survey started do not count.
+        let live = cx.table.live().len().saturating_sub(1 + self.excluded).min(self.population);
         let unreachable = (self.unreachable_at_start + cx.table.down().len()).saturating_sub(self.down_at_start);
         self.coverage = Coverage::of_sample(have, self.asked.len(), live, unreachable);
-        self.done = have == self.asked.len() || cx.now >= self.ends || self.coverage.at_least_ppm() >= self.share_ppm;
+        let is_late = cx.now >= self.deadline();
+        self.done = have == self.asked.len() || is_late || self.coverage.at_least_ppm() >= self.share_ppm;
+    }
+
+    fn deadline(&self) -> Instant {
+        let is_downloading = self.asked.iter().any(|asked| asked.confirmed == Confirmed::Manifest);
+        if is_downloading { self.download_ends } else { self.ends }
     }
 
     /// Returns the members to query now, and schedules the next step.
     fn next_batch<P: Peer>(&mut self, cx: &Cx<'_, P>) -> SmallVec<[(MemberIndex, Confirmed); QUERY_BATCH]> {
         let mut batch = SmallVec::new();
-        self.next = self.ends;
+        self.next = self.deadline();
         for asked in self.asked.iter_mut().filter(|asked| !asked.has_all()) {
             if asked.due <= cx.now {
                 if batch.len() == QUERY_BATCH {

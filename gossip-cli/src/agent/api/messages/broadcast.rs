@@ -14,8 +14,9 @@ use crate::agent::api::http::request::bytes;
 use crate::agent::api::state::State;
 use crate::agent::line::message_id;
 
-/// Default and maximum time to wait for coverage or for room, in milliseconds.
+/// Default time to wait for room, in milliseconds.
 const TIMEOUT_MS: u64 = 10_000;
+/// Maximum time that a request may ask to wait for coverage or for room, in milliseconds.
 const MAX_TIMEOUT_MS: u64 = 60_000;
 /// Maximum number of payloads in a request.
 const MAX_PAYLOADS: usize = 10_000;
@@ -45,8 +46,8 @@ fn topic(name: &str) -> Result<Bytes, ApiError> {
     Ok(Bytes::copy_from_slice(name.as_bytes()))
 }
 
-/// The share of members to wait for, and the time limit.
-fn wait(publish: &Publish) -> Result<Option<(f64, Duration)>, ApiError> {
+/// The share of members to wait for, and the time limit if the request has one.
+fn wait(publish: &Publish) -> Result<Option<(f64, Option<Duration>)>, ApiError> {
     let Some(share) = publish.wait_coverage else {
         return match publish.timeout_ms {
             Some(_) => Err(ApiError::input("`timeout_ms` needs `wait_coverage`")),
@@ -56,12 +57,11 @@ fn wait(publish: &Publish) -> Result<Option<(f64, Duration)>, ApiError> {
     if !(0.0..=1.0).contains(&share) {
         return Err(ApiError::input(format!("`wait_coverage` must be between 0 and 1, not {share}")));
     }
-    let timeout = publish.timeout_ms.unwrap_or(TIMEOUT_MS);
-    if !(1..=MAX_TIMEOUT_MS).contains(&timeout) {
+    if let Some(timeout) = publish.timeout_ms.filter(|timeout| !(1..=MAX_TIMEOUT_MS).contains(timeout)) {
         return Err(ApiError::input(format!("`timeout_ms` must be between 1 and {MAX_TIMEOUT_MS}, not {timeout}"))
             .hint("--timeout must be between 1ms and 60s"));
     }
-    Ok(Some((share, Duration::from_millis(timeout))))
+    Ok(Some((share, publish.timeout_ms.map(Duration::from_millis))))
 }
 
 /// The error for a request that is too long, if the limit for messages is the reason.
