@@ -54,6 +54,7 @@ mod messages_once;
 mod metrics;
 mod mistakes;
 mod mixed_versions;
+mod old_agents;
 mod openapi;
 mod overload;
 mod packaging;

@@ -275,7 +275,7 @@ fn commands_read_answers_of_other_versions_and_pass_on_their_json() {
         assert!(against(200, answer, args).ok().stdout.contains(text), "{args:?}");
         assert_eq!(against(200, answer, &[args, &["--json"]].concat()).ok().stdout, format!("{answer}\n"));
     }
-    let refusal = json!({ "error": "unknown parameter `skill`", "hint": null, "exit": 2 });
+    let refusal = json!({ "error": "unknown parameter `skill`", "exit": 2, "kind": "unknown_field", "field": "skill" });
     let refused = against(400, &refusal, &["members", "--skill", "gpu"]);
     assert!(refused.code == 2 && refused.stderr.contains("the agent is too old"), "{refused:?}");
 }

@@ -26,7 +26,7 @@ async def can_reserve(mesh: Mesh) -> bool:
         async with mesh.api.stream("POST /v1/inbox/reserve"):
             return True
     except Error as error:
-        if "reads the inbox already" not in str(error):
+        if error.kind != "inbox_in_use":
             raise
         return False
 
@@ -85,7 +85,7 @@ class InboxTest(Case):
                     async with a.inbox():
                         return False
                 except Error as error:
-                    return "reads the inbox already" in str(error)
+                    return error.kind == "inbox_in_use"
 
             await eventually(is_excluded)
             with self.assertLogs("gossip_mesh") as logged:
@@ -180,7 +180,7 @@ class InboxTest(Case):
                     # Only a very busy machine gets here.
                     self.assertGreaterEqual(time.monotonic() - before_read, 3)
             except Error as error:
-                self.assertIn("reads the inbox already", str(error))
+                self.assertEqual(error.kind, "inbox_in_use")
 
     async def test_a_loop_keeps_the_inbox_until_it_ends(self) -> None:
         a = await self.member("a")

@@ -44,7 +44,7 @@ class QueueTest(Case):
         async def fill(text: str) -> str:
             return text * 50_000
 
-        # It has the form of a generated key.
+        # Generated keys have this form too.
         key = "ab" * 12
         task = await mesh.submit("fill", "x", idempotency_key=key)
 
@@ -73,6 +73,39 @@ class QueueTest(Case):
         with self.assertRaises(TaskFailed) as failure:
             await again.result()
         self.assertEqual(failure.exception.state, "lost")
+
+    async def test_only_a_key_that_is_marked_as_generated_lets_an_evicted_task_run_again(self) -> None:
+        config = self.new_folder() / "gossip.toml"
+        config.write_text('tasks.max_bytes = "1MB"')
+        mesh = await self.member("a", args=["--config", str(config)])
+        mesh.worker("fill")(lambda text: text * 50_000)
+
+        async def submit(key: str, **fields: bool) -> str:
+            task = {"can": "fill", "data": "x", "idempotency_key": key, **fields}
+            async with mesh.api.stream("POST /v1/tasks/batch", tasks=[task]) as lines:
+                return str((await anext(lines))["task"])
+
+        given = await submit("ab" * 12)
+        generated = await submit("any form", generated_key=True)
+
+        async def are_evicted() -> bool:
+            await mesh.run("fill", "y")
+            tasks = (await mesh.api.call("GET /v1/tasks"))["tasks"]
+            return {given, generated} <= {it["task"] for it in tasks if it.get("result_gone")}
+
+        await eventually(are_evicted)
+        for id in given, generated:
+            with self.assertRaises(NotFound) as refusal:
+                await mesh.task(id).status()
+            self.assertEqual(refusal.exception.kind, "result_gone")
+        self.assertEqual(await submit("ab" * 12, repeated=True), given)
+        self.assertNotEqual(await submit("any form", generated_key=True, repeated=True), generated)
+
+    async def test_a_waiting_task_has_a_kind_of_reason(self) -> None:
+        mesh = await self.member("a")
+        for delay, kind in (0, "no_worker"), (60, "delay"):
+            task = await mesh.submit("later", delay=delay)
+            self.assertEqual((await mesh.api.call("GET /v1/tasks/show", task=task.id))["why_kind"], kind)
 
     async def test_a_member_that_closes_for_good_leaves_the_locks_to_the_other(self) -> None:
         folder = self.new_folder()

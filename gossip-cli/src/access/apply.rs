@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gossip_api::current::ChangeAccess;
-use gossip_mesh::access::{AccessError, Admin, Change, Grant, View};
+use gossip_mesh::access::{Admin, Change, Grant, View};
 
 use super::{Present, random, seat};
 use crate::client::Client;
 use crate::digits;
-use crate::exit::Failure;
+use crate::exit::{Failure, Kind};
 
 /// Each conflict means that another change has succeeded, so at least this many commands can run concurrently.
 const MAX_ATTEMPTS: usize = 100;
@@ -72,7 +72,7 @@ pub(super) async fn apply(
                 merges += 1;
                 change = Change::Rotate;
             }
-            Err(failure) if is_outdated(&failure) => {}
+            Err(failure) if failure.kind == Kind::OutdatedAccessList => {}
             Err(failure) => return Err(failure),
         }
 
@@ -104,12 +104,6 @@ fn rebase(change: Change, before: &View, current: &View) -> Result<Change, Failu
         [invite] => Ok(Change::Revoke { invite, all }),
         _ => Err(conflict()),
     }
-}
-
-/// Whether the agent rejected a list as outdated. Only the message says so: a distinct error code would make the commands
-/// of 0.1.5 retry without [`rebase`].
-fn is_outdated(failure: &Failure) -> bool {
-    failure.message == AccessError::Outdated.to_string()
 }
 
 fn conflict() -> Failure {

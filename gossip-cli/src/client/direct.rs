@@ -33,6 +33,8 @@ pub(super) async fn inbox(client: &Client, args: InboxArgs, json: bool) -> Resul
         return inbox_until(client, Deadline::after(args.timeout), args.count, json).await;
     }
 
+    // Reading removes messages from the inbox.
+    client.require_current_agent().await?;
     let mut source = client.stream(&ReadInbox { count: args.count.and_then(NonZeroU64::new) }).await?;
     let mut left = args.count;
     while left != Some(0) {

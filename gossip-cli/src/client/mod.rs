@@ -54,9 +54,9 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
     let socket = socket::find(socket)?;
     let client = Client::new(socket.clone());
     match command {
-        ClientCommand::Members(args) => members::list(&client, args, json).await,
+        ClientCommand::Members(args) => members::list(&client.for_upgrade(), args, json).await,
         ClientCommand::Status(args) if args.ready => lifecycle::await_ready(given, args.timeout, json).await,
-        ClientCommand::Status(_) => status::show(&client, json).await,
+        ClientCommand::Status(_) => status::show(&client.for_upgrade(), json).await,
         ClientCommand::Report => report::show(&client, json).await,
         ClientCommand::Aggregate(args) => aggregate::show(&client, &args, json).await,
         ClientCommand::Contribute(args) => aggregate::contribute(&client, args, json).await,
@@ -64,7 +64,7 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Keyring => status::keyring(&client, json).await,
         ClientCommand::Info => status::info(&client, json).await,
         ClientCommand::Join(args) => members::join(&client, args, json).await,
-        ClientCommand::Leave { for_good } => lifecycle::leave(&client, for_good, json).await,
+        ClientCommand::Leave { for_good } => lifecycle::leave(&client.for_upgrade(), for_good, json).await,
         ClientCommand::Reload => lifecycle::reload(&client, json).await,
         ClientCommand::ForceLeave(args) => members::force_leave(&client, args, json).await,
         ClientCommand::Set(args) if args.agreed => committee::agreed::set(&client, args, json).await,

@@ -1,6 +1,5 @@
 //! Typed requests to the agent, and their responses.
 
-use std::collections::VecDeque;
 use std::marker::PhantomData;
 use std::ops::Deref;
 
@@ -58,8 +57,6 @@ impl<T: Json> Stream<T> {
 /// Entries of a list of keys, read one at a time.
 pub(super) struct Entries {
     lines: Lines,
-    /// Remaining entries of a list that arrived as a single line, which is how older agents send short lists.
-    waiting: Option<VecDeque<Value>>,
 }
 
 impl Entries {
@@ -71,24 +68,17 @@ impl Entries {
     /// Like [`Self::next`], for an entry that is only passed on.
     pub(super) async fn next_json(&mut self) -> Result<Option<Value>, Failure> {
         loop {
-            if let Some(waiting) = &mut self.waiting {
-                return Ok(waiting.pop_front());
-            }
             let line = tokio::time::timeout(RESPONSE_TIMEOUT, self.lines.line()).await.unwrap_or(Ok(None))?;
             let line = line.ok_or_else(|| {
                 Failure::failed("the agent's response ended too early: the list is incomplete").hint(CUT_OFF)
             })?;
-            let read = |text| serde_json::from_slice::<Value>(text).map_err(|error| unreadable(&error.to_string()));
             match line {
                 b"{\"entries\":[" => {}
                 b"]}" => return Ok(None),
-                whole if whole.starts_with(b"{\"entries\":") => {
-                    match read(whole)?.get_mut("entries").map(Value::take) {
-                        Some(Value::Array(entries)) => self.waiting = Some(entries.into()),
-                        _ => return Err(unreadable("`entries` is not a list")),
-                    }
+                entry => {
+                    let entry = serde_json::from_slice(entry.strip_suffix(b",").unwrap_or(entry));
+                    return entry.map(Some).map_err(|error| unreadable(&error.to_string()));
                 }
-                entry => return read(entry.strip_suffix(b",").unwrap_or(entry)).map(Some),
             }
         }
     }
@@ -128,7 +118,7 @@ impl Client {
 
     /// Requests a list of keys, which may be larger than the memory.
     pub(super) async fn list(&self, request: &api::ListKeys) -> Result<Entries, Failure> {
-        Ok(Entries { lines: self.with_timeout(self.start(request.encode())).await?, waiting: None })
+        Ok(Entries { lines: self.with_timeout(self.start(request.encode())).await? })
     }
 }
 

@@ -22,7 +22,7 @@ const MAX_NOTE: usize = 200;
 #[derive(Clone, Default)]
 pub(super) struct Work {
     pub(super) tasks: Vec<Task>,
-    /// The numbers of all tasks by state. An older agent sends none.
+    /// The numbers of all tasks by state.
     pub(super) task_counts: Option<StateCounts>,
     pub(super) skills: Vec<SkillCounts>,
     /// Number of tasks that are not listed.

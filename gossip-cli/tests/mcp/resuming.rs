@@ -100,10 +100,17 @@ fn a_result_is_repeated_after_a_broken_connection_and_a_refusal() {
     let site = Site::new();
     let agent = UnixListener::bind(site.path("busy.sock")).unwrap();
     std::thread::spawn(move || {
-        let has_request = |connection: &UnixStream| BufReader::new(connection).skip_until(b'}').unwrap() > 0;
+        let has_result = |mut connection: &UnixStream| {
+            let mut request = BufReader::new(connection);
+            if request.fill_buf().unwrap().starts_with(b"GET") {
+                _ = connection.write_all(b"HTTP/1.1 200 \r\ngossip-version: 0.2.0\r\ncontent-length: 0\r\n\r\n");
+                return false;
+            }
+            request.skip_until(b'}').unwrap() > 0
+        };
         let answers = [(503, r#"{"error":"busy","exit":6}"#), (200, r#"{"task":"t","done":true}"#)];
         for ((status, body), mut connection) in
-            answers.into_iter().zip(agent.incoming().flatten().filter(has_request).skip(1))
+            answers.into_iter().zip(agent.incoming().flatten().filter(has_result).skip(1))
         {
             write!(connection, "HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
         }

@@ -150,7 +150,7 @@ class Target:
         fields: Json = {"can": first, **self.options, **options}
         if others:
             fields["skills"] = others
-        # Older agents do not know the field.
+        # `millis` would round a delay of zero up.
         if not fields.get("delay"):
             fields.pop("delay", None)
         for name in fields.keys() & {"timeout", "expires", "delay"}:

@@ -4,7 +4,6 @@ import asyncio
 import weakref
 from collections import deque
 
-from ._evicted import for_caller
 from ._http import Client
 from ._outcomes import Spawn
 from ._submitter import has_ended
@@ -48,7 +47,7 @@ class Collector:
         try:
             task = await self._client.call("GET /v1/tasks/show", task=ticket.id)
         except Error as error:
-            return not isinstance(for_caller(error), NotFound)
+            return not isinstance(error, NotFound)
         if has_ended(task):
             ticket.end(task)
         return ticket.outcome is None

@@ -149,7 +149,7 @@ class Run:
         # Whether the agent waits for the end of this run.
         self.is_awaited = True
         # A restarted agent adopts the run by its ticket, and needs its parts again. `output_pool` has all of them.
-        self.ticket: str = order.get("ticket", "")
+        self.ticket: str = order["ticket"]
         self.output = bytearray()
         self.output_pool: str | None = None
         self._data = from_field("data", order)

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import re
 from collections.abc import Callable, Coroutine
 from typing import Any
 
@@ -13,7 +12,7 @@ from .errors import Error
 
 _CHECK_SECONDS = 5.0
 # A task that is waiting for its delay or retry backoff is not stalled.
-_PAUSE = re.compile(r"starts (again )?in \d")
+_PAUSES = ("delay", "backoff")
 
 
 def _needs(ticket: Ticket) -> str:
@@ -69,7 +68,7 @@ class Stalls:
     async def _explain(self, ticket: Ticket) -> None:
         with contextlib.suppress(Error):
             task = await self._client.call("GET /v1/tasks/show", task=ticket.id)
-            if task["state"] == "waiting" and task.get("why") and not _PAUSE.search(task["why"]):
+            if task["state"] == "waiting" and task.get("why") and task.get("why_kind") not in _PAUSES:
                 nested = (
                     "; a running task waits for it and keeps its own slot in the meantime"
                     if self._awaited.get(ticket)

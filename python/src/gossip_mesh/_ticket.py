@@ -2,11 +2,9 @@
 
 import asyncio
 import os
-import re
 import time
 from collections.abc import Callable
 
-from ._evicted import for_caller
 from ._values import Json, from_field, to_field
 from .errors import Error, TaskFailed
 
@@ -42,13 +40,17 @@ class Ticket:
     def may_run_twice(self) -> bool:
         return not self.fields.get("once") and self.fields.get("retries") != 0
 
+    @property
+    def has_users_key(self) -> bool:
+        return self.fields.get("idempotency_key") is not None
+
     def request(self, has_past: bool) -> Json:
         """With the key, the agent knows a task that is submitted again. One with a past may know the user's key."""
         request = self.fields | to_field("data", self._data)
-        given = self.fields.get("idempotency_key")
-        request["idempotency_key"] = self._key if given is None else given
-        # The agent assumes that a new key of 24 hex digits was generated, unless it is marked as repeated.
-        if self.was_sent or (given is not None and (has_past or re.fullmatch("[0-9a-fA-F]{24}", str(given)))):
+        if not self.has_users_key:
+            request["idempotency_key"] = self._key
+            request["generated_key"] = True
+        if self.was_sent or (self.has_users_key and has_past):
             request["repeated"] = True
         return request
 
@@ -91,7 +93,7 @@ class Ticket:
 
     def settle(self, outcome: bytes | Error) -> None:
         if self.outcome is None:
-            self.outcome = for_caller(outcome) if isinstance(outcome, Error) else outcome
+            self.outcome = outcome
             self._data = b""
             self.changed.set()
             while self.on_end:

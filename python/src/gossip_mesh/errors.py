@@ -84,7 +84,8 @@ _BY_EXIT_CODE: dict[int, type[Error]] = {2: InvalidInput, 3: AgentUnreachable, 4
 
 def from_agent(answer: Mapping[str, Any], status: int = 0) -> Error:
     """Converts an error of the agent, which has the exit code of the corresponding command."""
-    error_type = NotFound if status == 404 else _BY_EXIT_CODE.get(answer.get("exit", 1), Error)
+    is_missing = status == 404 or answer.get("kind") in ("not_found", "result_gone")
+    error_type = NotFound if is_missing else _BY_EXIT_CODE.get(answer.get("exit", 1), Error)
     error = error_type(answer["error"], answer.get("hint"))
     error.kind = answer.get("kind")
     return error

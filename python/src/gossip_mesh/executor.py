@@ -15,7 +15,6 @@ from ._calls import Target, TaskOptions, declaration_of
 from ._http import Client, log
 from ._kinds import reader
 from ._loops import running_loop, service_loop, spawn, start_service, tell
-from ._phrases import NO_LIVE_MEMBER
 from ._signature import definition, encode_arguments
 from ._submitter import Submitter
 from ._ticket import Ticket
@@ -213,7 +212,7 @@ class Executor(concurrent.futures.Executor):
             for ticket in oldest.values():
                 await ticket.until(lambda: ticket.id)  # noqa: B023
                 task = await self._submitter.client.call("GET /v1/tasks/show", task=ticket.id)
-                if not (task.get("why") or "").startswith(NO_LIVE_MEMBER):
+                if task.get("why_kind") != "no_worker":
                     return True
         return False
 

@@ -207,10 +207,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_unknown_parameter_error_keeps_the_wording_that_python_clients_match() {
-        let invalid = GetKey::decode("key=k&colour=red", b"").unwrap_err();
-        assert_eq!(invalid.unknown_field(), Some("colour"));
-        assert_eq!(ApiError::from(invalid).body()["error"], "unknown parameter `colour`");
+    fn an_unknown_parameter_is_named_in_a_field() {
+        let error = ApiError::from(GetKey::decode("key=k&colour=red", b"").unwrap_err());
+        assert_eq!(error.kind(), Kind::UnknownField("colour".into()));
     }
 
     #[test]

@@ -49,13 +49,11 @@ struct Answer {
 pub(super) async fn submit(state: &State, slot: &Slot, request: SubmitTasks) -> Result<Stream<BatchEvent>, ApiError> {
     let count = checked_count(request.tasks.len())?;
     let mut all = Vec::with_capacity(count);
-    // Under overload, reject each task as a full queue would, because released clients then wait for capacity.
+    // Under overload, reject each task as a full queue would, so that clients wait for capacity.
     let mut invalid = request.wait.then(|| slot.admit(Class::Wait, &state.http)).and_then(Result::err);
     let admitted = if invalid.is_none() { request.tasks } else { Vec::new() };
     for body in admitted {
-        let is_generated = !body.repeated && body.idempotency_key.as_deref().is_some_and(is_key_of_python);
         match tasks::submission_of(state, body) {
-            Ok(submission) if is_generated => all.push(submission.with_generated_key()),
             Ok(submission) => all.push(submission),
             Err(error) => {
                 invalid = Some(error);
@@ -75,11 +73,6 @@ pub(super) async fn submit(state: &State, slot: &Slot, request: SubmitTasks) -> 
     let answer = Answer { open, behind: BTreeSet::new(), waits: request.wait, has_details: request.details };
     task::spawn(answer.write(state.tasks.clone(), batch, lines, to));
     Ok(stream)
-}
-
-/// Whether a key has the form of those that the Python package generates. Its releases mark them in no other way.
-fn is_key_of_python(key: &str) -> bool {
-    key.len() == 24 && key.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 pub(super) fn checked_count(count: usize) -> Result<usize, ApiError> {

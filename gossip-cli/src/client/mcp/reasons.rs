@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use gossip_api::current::{ListWorkers, Worker};
+use gossip_api::current::{ListWorkers, WhyKind, Worker};
 use serde_json::Value;
 
 use super::mesh::Mesh;
@@ -36,7 +36,7 @@ fn explain(task: &mut Value, workers: &[Worker]) {
         }
         task["existing_skills"] = existing.into_iter().take(MAX_SKILLS).collect();
     } else if able.iter().all(|worker| worker.busy == Some(0) && worker.running == 0)
-        && task["why"].as_str().is_some_and(|why| why.ends_with(" busy"))
+        && task["why_kind"] == WhyKind::Busy.name()
     {
         task["why"] = NOT_ASKING.into();
     }

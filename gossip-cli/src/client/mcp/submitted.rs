@@ -17,7 +17,6 @@ use super::backlog::Backlog;
 use super::link::{DISCOVERY_TIME, Link, RECONNECT};
 use super::results::Results;
 use super::store::Store;
-use crate::client::http::is_result_gone;
 use crate::exit::{Failure, Kind};
 use crate::task;
 
@@ -198,7 +197,7 @@ impl Submitted {
         let mut open = self.open.lock().await;
         let Some(awaited) = open.get_mut(task) else { return };
         let is_unknown = |failure: &Failure| {
-            is_result_gone(failure) || failure.kind == Kind::NotFound && Instant::now() >= awaited.known_by
+            failure.kind == Kind::ResultGone || failure.kind == Kind::NotFound && Instant::now() >= awaited.known_by
         };
         match (state, awaited.lost_at) {
             (Ok(mut end), lost_at) if end.state.has_ended() => {

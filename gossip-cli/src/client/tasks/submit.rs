@@ -12,10 +12,9 @@ use super::result::{show_result, warn_of_copies};
 use super::sender::{Sender, Sent};
 use crate::args::{Choice, SubmitArgs};
 use crate::client::http::Client;
-use crate::client::http::is_result_gone;
 use crate::client::input::{Kind, file_or_stdin, text_or_hex};
 use crate::client::reply::Reply;
-use crate::exit::Failure;
+use crate::exit::{self, Failure};
 use crate::{digits, output};
 
 pub(in crate::client) async fn submit(client: Client, args: &SubmitArgs, json: bool) -> Result<(), Failure> {
@@ -70,7 +69,8 @@ pub(super) async fn wait(client: Client, id: &str, reconnect: Duration, json: bo
     link.bar.finish_and_clear();
     let hint =
         format!("the task was not cancelled: run `gossip task result {id} --wait` on any agent to get its result");
-    let ended = ended.map_err(|failure| if is_result_gone(&failure) { failure } else { failure.hint(hint) });
+    let ended =
+        ended.map_err(|failure| if failure.kind == exit::Kind::ResultGone { failure } else { failure.hint(hint) });
     interrupt.finish(ended.and_then(|task| show_rest(&task, &printed, json)), json)
 }
 

@@ -87,7 +87,7 @@ answers! {
         pub hint: Option<String>,
         /// The corresponding CLI exit code.
         pub exit: u8,
-        /// `not_found`, or `busy` if the agent's clients await too many tasks.
+        /// `not_found`, `result_gone`, or `busy` if the agent's clients await too many tasks.
         pub kind: String,
     }
 }

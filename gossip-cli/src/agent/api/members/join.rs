@@ -64,8 +64,8 @@ fn refused(outcomes: impl Iterator<Item = Outcome>) -> ApiError {
     let wrong = failures.iter().all(|failure| failure.code == Code::Input);
     let message = messages.join("; ");
     let failure = if wrong { Failure::input(message) } else { Failure::failed(message) };
-    let is_own = failures.iter().any(|failure| failure.kind == Kind::OwnAddress);
-    let failure = if is_own { failure.of_kind(Kind::OwnAddress) } else { failure };
+    let kind = [Kind::Stopped, Kind::OwnAddress].into_iter().find(|kind| failures.iter().any(|it| it.kind == *kind));
+    let failure = kind.into_iter().fold(failure, Failure::of_kind);
     // Prefer the hint for a contact that could have answered.
     let hint = failures.iter().find(|failure| wrong || failure.code != Code::Input);
     ApiError::from(Failure { hint: hint.and_then(|failure| failure.hint.clone()), ..failure })

@@ -10,6 +10,7 @@ use crate::agent::api::error::ApiError;
 use crate::agent::api::http::stream::{Stream, channel};
 use crate::agent::api::names::name_of;
 use crate::agent::api::state::State;
+use crate::exit::{Failure, Kind};
 use crate::{digits, task};
 
 /// Maximum number of messages that a reader reserves.
@@ -19,8 +20,6 @@ const HANDOVER: Duration = Duration::from_secs(1);
 /// Time for which a reservation with unacknowledged messages outlasts its reader. A reader may exit right after it has
 /// sent an acknowledgement, which uses another connection and could otherwise be overtaken by the next reader.
 const ACKNOWLEDGEMENT_GRACE: Duration = Duration::from_millis(50);
-/// The Python client looks for "reads the inbox already" to detect another reader. Do not reword it.
-const INBOX_IN_USE: &str = "somebody reads the inbox already";
 
 /// Streams the messages that are in the inbox and those that arrive. It ends after `count` messages, if that is given.
 pub(crate) async fn take(state: &State, request: ReadInbox) -> Result<Stream<Received>, ApiError> {
@@ -49,7 +48,8 @@ pub(crate) fn acknowledge(state: &State, receipt: &str) -> Result<Removed, ApiEr
 /// they stay in the inbox. Otherwise a message is removed when the queue to the reader has room for it.
 async fn stream(state: &State, count: u64, run: Option<String>) -> Result<Stream<Received>, ApiError> {
     let Ok(turn) = tokio::time::timeout(HANDOVER, Arc::clone(&state.inbox_reader).lock_owned()).await else {
-        return Err(ApiError::failed(INBOX_IN_USE).hint("the inbox supports only one reader at a time"));
+        let failure = Failure::failed("somebody reads the inbox already").of_kind(Kind::InboxInUse);
+        return Err(failure.hint("the inbox supports only one reader at a time").into());
     };
     let handle = state.handle.clone();
     let inbox = state.inbox.clone();
