@@ -87,7 +87,7 @@ class AsyncioTest(unittest.TestCase):
             try:
                 opened.append(mesh.inbox().__enter__())
             except Error as error:
-                self.assertIn("reads the inbox already", str(error))
+                self.assertEqual(error.kind, "inbox_in_use")
             return opened
 
         self.eventually(try_to_open, "the inbox is not released")
