@@ -90,6 +90,8 @@ fn a_member_that_was_idle_while_thousands_came_and_went_gets_decisions_again() {
         data.put_node(from.id);
         // The generation, the number of the first command, and a list of one command that changes nothing.
         data.extend([1, 1, 1, 1, 0]);
+        // `Version` ends every datagram.
+        data.extend([9, 0]);
         let event = Event::Direct(Direct { from, port: PORT, data: data.into() });
         solo.committee.handle_event(&mut solo.node, solo.now, &event);
     }

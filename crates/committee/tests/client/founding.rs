@@ -85,18 +85,17 @@ fn a_founding_that_waits_for_a_dead_member_gives_way() {
 }
 
 #[test]
-fn a_member_of_the_last_release_counts_once_it_has_answered() {
+fn a_founder_does_not_assume_the_consent_of_an_outdated_member() {
     let mut cluster = Cluster::new(1, 2);
     cluster.crash(1);
-    let ticket = cluster.set_members(0, &[0, 1]);
+    cluster.set_members(0, &[0, 1]);
     let from = cluster.world.identity(1);
     // No committee, and `Need(0)`.
     let data = [0, 0, 0, 0, 0, 0, 0, 0, 3, 0].into();
     cluster
         .with(0, |client, node, now| client.handle_event(node, now, &Event::Direct(Direct { from, port: PORT, data })));
-    cluster.wait(SECOND, |cluster| cluster.has_vote(0));
-    // The crashed member never acknowledges the committee's key.
-    assert_eq!(cluster.outcome(0, ticket, 3 * SECOND), Ok(Some(Answer::Roster)));
+    cluster.run(3 * SECOND);
+    assert!(!cluster.has_vote(0));
 }
 
 #[test]

@@ -13,8 +13,8 @@ fn a_member_that_asks_again_and_again_gets_few_copies_of_the_answer() {
     cluster.run(5 * SECOND);
     let from = cluster.world.identity(1);
     let copies = cluster.with(0, |client, node, now| {
-        // The committee's number, and `Need(100)`.
-        let data = [&client.committee().id().unwrap().to_le_bytes()[..], &[3, 100][..]].concat();
+        // The committee's number, `Need(100)` and `Version`.
+        let data = [&client.committee().id().unwrap().to_le_bytes()[..], &[3, 100, 9, 0][..]].concat();
         let before = node.directs().pending();
         for _ in 0..20 {
             client.handle_event(node, now, &Event::Direct(Direct { from, port: PORT, data: data.clone().into() }));
