@@ -85,8 +85,7 @@ fn lines(health: &Health) -> Vec<String> {
             counters.used, counters.max
         ));
         lines.push(
-            "               if this lasts for over a minute, start or `force-leave` the members that \
-             are down, and upgrade those on older versions"
+            "               if this lasts for over a minute, start or `force-leave` the members that are down"
                 .into(),
         );
     }
