@@ -33,7 +33,7 @@ async fn start(net: &Network, layout: Layout, order: [usize; 4], gap: Duration) 
 }
 
 /// Runs a test with each order and gap. The short form has each order and each gap once.
-fn for_each_schedule(layout: Layout, test: impl AsyncFn(&Network, Vec<Mesh>, String) -> Result<()>) {
+fn for_each_schedule(layout: Layout, test: impl AsyncFn(&Network, Vec<Mesh>, String) -> Result<()> + Copy) {
     for number in (0..sized(9, 90)).step_by(sized(4, 1)) {
         let (order, gap) = (ORDERS[number % 3], GAPS[number / 3 % 3]);
         Network::check(number as u64, async |net| {
