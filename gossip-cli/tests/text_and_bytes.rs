@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufReader, Read as _};
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 
 use crate::sized;
 use crate::support::{Agent, Site, gossip};
@@ -279,27 +279,42 @@ fn an_empty_environment_variable_counts_as_unset() {
     }
 }
 
-/// Runs a command until it has shown `end` on a terminal, and returns all that it has shown.
-fn on_terminal(site: &Site, args: &[&str], end: &str, meanwhile: impl FnOnce()) -> String {
-    let pty = nix::pty::openpty(None, None).unwrap();
-    let mut child = crate::support::command(&[&["--socket", &site.arg("a.sock")], args].concat())
-        .stdin(Stdio::null())
-        .stdout(pty.slave.try_clone().unwrap())
-        .stderr(pty.slave)
-        .spawn()
-        .unwrap();
-    meanwhile();
+/// A client command of the agent `a` whose output goes to a terminal. It is killed when dropped.
+struct Terminal {
+    child: Child,
+    screen: BufReader<File>,
+}
 
-    let mut shown = Vec::new();
-    for byte in BufReader::new(File::from(pty.master)).bytes().map_while(Result::ok) {
-        shown.push(byte);
-        if shown.ends_with(end.as_bytes()) {
-            break;
-        }
+impl Terminal {
+    fn run(site: &Site, args: &[&str]) -> Self {
+        let pty = nix::pty::openpty(None, None).unwrap();
+        let child = crate::support::command(&[&["--socket", &site.arg("a.sock")], args].concat())
+            .stdin(Stdio::null())
+            .stdout(pty.slave.try_clone().unwrap())
+            .stderr(pty.slave)
+            .spawn()
+            .unwrap();
+        Self { child, screen: BufReader::new(pty.master.into()) }
     }
-    child.kill().unwrap();
-    child.wait().unwrap();
-    String::from_utf8(shown).unwrap()
+
+    /// Returns the next output, up to and including `end`.
+    fn read_until(&mut self, end: &str) -> String {
+        let mut shown = Vec::new();
+        for byte in (&mut self.screen).bytes().map_while(Result::ok) {
+            shown.push(byte);
+            if shown.ends_with(end.as_bytes()) {
+                break;
+            }
+        }
+        String::from_utf8(shown).unwrap()
+    }
+}
+
+impl Drop for Terminal {
+    fn drop(&mut self) {
+        _ = self.child.kill();
+        _ = self.child.wait();
+    }
 }
 
 #[test]
@@ -311,14 +326,29 @@ fn a_terminal_gets_control_characters_escaped_and_a_pipe_gets_the_bytes() {
     let agent = site.start("a", &[]);
     agent.set("k", VALUE);
     assert_eq!(agent.run(&["get", "k"]).ok().stdout, format!("{VALUE}\n"));
-    assert_eq!(on_terminal(&site, &["get", "k"], "\tend", || {}), SHOWN);
+    assert_eq!(Terminal::run(&site, &["get", "k"]).read_until("\tend"), SHOWN);
 
-    let mut task = String::new();
-    let worker = ["work", "--can", "echo", "--", "sh", "-c", r#"text=$(cat); echo "$text"; echo "$text" >&2"#];
-    let log = on_terminal(&site, &worker, "\tend", || {
-        task = agent.run(&["submit", "--can", "echo", "--text", VALUE]).ok().stdout;
-        assert_eq!(agent.run(&["task", "result", task.trim(), "--wait"]).ok().stdout, format!("{VALUE}\n"));
-    });
-    assert!(log.ends_with(SHOWN), "{log:?}");
-    assert!(on_terminal(&site, &["task", "result", task.trim()], "\tend", || {}).ends_with(SHOWN));
+    let script = r#"text=$(cat); echo "$text"; echo "$text" >&2"#;
+    let mut worker = Terminal::run(&site, &["work", "--can", "echo", "--", "sh", "-c", script]);
+    let task = agent.run(&["submit", "--can", "echo", "--text", VALUE]).ok().stdout;
+    assert_eq!(agent.run(&["task", "result", task.trim(), "--wait"]).ok().stdout, format!("{VALUE}\n"));
+    assert!(worker.read_until("\tend").ends_with(SHOWN));
+    assert!(Terminal::run(&site, &["task", "result", task.trim()]).read_until("\tend").ends_with(SHOWN));
+}
+
+#[test]
+fn a_character_that_is_streamed_in_two_parts_reaches_a_terminal_whole() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    // The worker finishes the character only after its first half has been streamed.
+    let fifo = site.path("go");
+    crate::support::make_fifo(&fifo);
+    let script = r#"printf '>gr\303'; cat "$0"; printf '\274n.'"#;
+    let _worker = agent.stream(&["work", "--stream", "--can", "halves", "--", "sh", "-c", script, &site.arg("go")]);
+
+    let submit = ["submit", "--can", "halves", "--text", "x", "--wait"];
+    let mut terminal = Terminal::run(&site, &submit);
+    terminal.read_until(">gr");
+    std::fs::write(fifo, "").unwrap();
+    assert_eq!(terminal.read_until("n."), "\u{fc}n.");
 }

@@ -30,18 +30,22 @@ impl Escaper {
             return piece.to_vec();
         }
         self.held.extend_from_slice(piece);
-        let unfinished = match self.held.utf8_chunks().last() {
-            Some(chunk) if chunk.invalid().is_empty() => usize::from(chunk.valid().ends_with('\r')),
-            Some(chunk) => chunk.invalid().len(),
-            None => 0,
-        };
-        let rest = self.held.split_off(self.held.len() - unfinished);
+        let rest = self.held.split_off(self.held.len() - unfinished_len(&self.held));
         escape(&std::mem::replace(&mut self.held, rest))
     }
 
     /// Returns the bytes to write after the last piece.
     pub fn finish(&mut self) -> Vec<u8> {
         escape(&std::mem::take(&mut self.held))
+    }
+}
+
+/// Returns the number of bytes at the end that may be the start of a character or a CRLF.
+pub fn unfinished_len(bytes: &[u8]) -> usize {
+    match bytes.utf8_chunks().last() {
+        Some(chunk) if chunk.invalid().is_empty() => usize::from(chunk.valid().ends_with('\r')),
+        Some(chunk) => chunk.invalid().len(),
+        None => 0,
     }
 }
 

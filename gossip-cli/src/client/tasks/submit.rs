@@ -1,5 +1,6 @@
 //! Command `submit`, for one task.
 
+use std::io::{IsTerminal as _, stdout};
 use std::time::Duration;
 
 use gossip_api::current::{SubmitTask, Task, TaskState, millis};
@@ -53,7 +54,7 @@ pub(super) async fn wait(client: Client, id: &str, reconnect: Duration, json: bo
     bar.enable_steady_tick(Duration::from_millis(100));
     let link = Link::new(client, reconnect, bar);
     let mut interrupt = Interrupt::catch()?;
-    let mut printed = Printed::default();
+    let mut printed = Printed::new(stdout().is_terminal());
     let show = |state: &Task| {
         link.bar.set_message(words(state));
         let Some(part) = &state.part else { return Ok(()) };
