@@ -10,6 +10,7 @@ pub(crate) fn failure(error: Error) -> Failure {
         ErrorKind::Invalid => Failure::input(error.message),
         ErrorKind::Busy => Failure::busy(error.message),
         ErrorKind::Timeout => Failure::unacknowledged(error.message),
+        ErrorKind::Incomplete => Failure::incomplete(error.message),
         ErrorKind::Namesake => Failure::namesake(error.message),
         ErrorKind::NotFound => Failure::failed(error.message).of_kind(Kind::NotFound),
         _ => Failure::failed(error.message),

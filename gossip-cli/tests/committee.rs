@@ -147,11 +147,11 @@ fn without_a_majority_the_committee_is_read_only_and_says_so() {
 fn lists_say_when_no_majority_has_confirmed_them() {
     let site = Site::with_failure_detection();
     let mut agents = committee(&site, &["a", "b"]);
-    agents[0].poll("a confirmed list", |a| a.ask(&["locks"]).get("stale").is_none().then_some(()));
+    agents[0].poll("a confirmed list", |a| a.try_get("/v1/committee/locks"));
     agents.remove(1).kill();
     for list in [&["locks"][..], &["decisions"], &["list", "--agreed"]] {
-        assert_eq!(agents[0].ask(list)["stale"], true);
-        assert!(agents[0].run(list).ok().stderr.contains("may be out of date"));
+        agents[0].run(list).refused(9, &["no majority", "--local"]);
+        assert_eq!(agents[0].ask(&[list, &["--local"]].concat())["stale"], true);
     }
 }
 

@@ -41,10 +41,11 @@ fn a_partial_snapshot_says_so_and_replaces_a_file_only_by_force() {
 }
 
 #[test]
-fn a_partial_export_comes_with_a_warning() {
+fn a_partial_export_needs_local() {
     let site = Site::new();
-    let agents = start(&site);
-    assert_eq!(agents.each_ref().map(|agent| agent.run(&["export"]).ok().stderr.contains("partial")), [false, true]);
+    let [whole, small] = start(&site);
+    small.run(&["export"]).refused(9, &["nothing was exported", "--local"]);
+    assert!(small.run(&["export", "--local"]).ok().stdout.len() < whole.run(&["export"]).ok().stdout.len());
 }
 
 #[test]

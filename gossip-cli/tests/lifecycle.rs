@@ -25,8 +25,8 @@ fn an_agent_that_has_not_joined_is_live_but_not_ready_and_says_so_in_its_answers
         })
     };
     readiness().refused(1, &["a contact"]);
-    agent.run(&["get", "key"]).refused(1, &["the cluster may have it"]);
-    assert!(agent.run(&["list"]).ok().stderr.contains("has not joined yet"));
+    agent.run(&["get", "key"]).refused(9, &["has not joined yet"]);
+    assert!(agent.run(&["members"]).ok().stderr.contains("has not joined yet"));
     agent.poll("the log names the problem", |agent| agent.log().contains("has begun").then_some(()));
 
     let other = site.start("b", &[]);

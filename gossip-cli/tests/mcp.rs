@@ -16,7 +16,7 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use crate::support::{Agent, Site};
 use serde_json::{Value, json};
 
-struct Session {
+pub(crate) struct Session {
     process: Child,
     input: ChildStdin,
     output: BufReader<PipeReader>,
@@ -25,7 +25,7 @@ struct Session {
 }
 
 impl Session {
-    fn new(socket: &str) -> Self {
+    pub(crate) fn new(socket: &str) -> Self {
         Self::with(socket, &[])
     }
 
@@ -69,7 +69,7 @@ impl Session {
         serde_json::from_str(&line).unwrap()
     }
 
-    fn ask(&mut self, method: &str, params: &Value) -> Value {
+    pub(crate) fn ask(&mut self, method: &str, params: &Value) -> Value {
         self.send(method, params);
         let mut answer = self.read();
         assert_eq!(answer["id"], self.asked, "{answer}");
@@ -87,7 +87,7 @@ impl Session {
     }
 
     /// Closes the input, and returns the remaining lines of the server.
-    fn end(mut self) -> Vec<Value> {
+    pub(crate) fn end(mut self) -> Vec<Value> {
         drop(self.input);
         let lines = self.output.lines().map(|line| serde_json::from_str(&line.unwrap()).unwrap()).collect();
         assert!(self.process.wait().unwrap().success());

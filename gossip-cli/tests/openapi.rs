@@ -106,8 +106,9 @@ fn lists_without_a_majority_fit_their_schemas() {
 
     let document = agent.http_get("/openapi.json").json();
     for path in ["/v1/committee/locks", "/v1/committee/decisions", "/v1/committee/keys"] {
-        let list =
-            agent.poll("a stale list", |agent| Some(agent.http_get(path).json()).filter(|it| it["stale"] == true));
+        let list = agent.poll("a stale list", |agent| {
+            Some(agent.http_get(&format!("{path}?local=true")).json()).filter(|it| it["stale"] == true)
+        });
         fits(&document, "get", path, "application/json", &list);
     }
 }

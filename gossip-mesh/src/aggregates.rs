@@ -62,7 +62,7 @@ impl<P: Address> Mesh<P> {
     /// Aggregates the contributions received so far from live members. Returns `None` if there are none.
     ///
     /// # Errors
-    /// Returns [`ErrorKind::Busy`] if this member has not joined yet.
+    /// Returns [`ErrorKind::Incomplete`] if this member has not joined yet.
     pub fn aggregate(&self, name: &str) -> Result<Option<Aggregate>> {
         self.read_all(|node| node.aggregates().get(name).ok())
     }

@@ -105,6 +105,8 @@ pub enum ErrorKind {
     Namesake,
     /// The member has left or was stopped.
     Stopped,
+    /// The member lacks the data to answer, because it has not joined yet or is catching up. Nothing was changed.
+    Incomplete,
     /// Anything else.
     Other,
 }
@@ -184,6 +186,7 @@ impl Error {
             KvError::NotFound => ErrorKind::NotFound,
             KvError::Changed { .. } => ErrorKind::Conflict,
             KvError::Leaving => ErrorKind::Stopped,
+            KvError::Incomplete => ErrorKind::Incomplete,
             _ => ErrorKind::Invalid,
         };
         Self::new(kind, format!("the key {key:?}: {error}")).with_source(error)

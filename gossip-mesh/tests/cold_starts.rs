@@ -59,7 +59,7 @@ fn assert_waits_for_the_seed(layout: Layout) {
         net.sleep(25 * S).await;
         for member in &members {
             assert_eq!(member.phase(), Phase::Joining, "{}: {case}", member.name());
-            assert_eq!(member.keys("").get("url").unwrap_err().kind, ErrorKind::Busy, "{case}");
+            assert_eq!(member.keys("").get("url").unwrap_err().kind, ErrorKind::Incomplete, "{case}");
         }
 
         net.heal();

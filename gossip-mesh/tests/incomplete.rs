@@ -16,7 +16,7 @@ fn set_if(mesh: &Mesh, key: &str, expect: Expect, expires: Option<Duration>) -> 
 }
 
 fn is_incomplete<T>(result: Result<T>) -> bool {
-    result.is_err_and(|error| error.kind == ErrorKind::Busy)
+    result.is_err_and(|error| error.kind == ErrorKind::Incomplete)
 }
 
 /// Starts the member `a` with the key `url`.

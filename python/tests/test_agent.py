@@ -9,7 +9,7 @@ import tempfile
 from pathlib import Path
 from unittest import mock
 
-from gossip_mesh import AgentUnreachable, Change, Error, InvalidInput, Mesh, Unconfirmed, _invite
+from gossip_mesh import AgentUnreachable, Change, Error, Incomplete, InvalidInput, Mesh, Unconfirmed, _invite
 
 from .support import HAS_PROC, LOOPBACK, Case, agent_pid, eventually, pause_agent, soon, take
 
@@ -70,9 +70,28 @@ class AgentTest(Case):
         late = await self.member("b", wait=False)
         with self.assertRaisesRegex(Unconfirmed, "contact"):
             await late.ready(timeout=0)
+        with self.assertRaisesRegex(Incomplete, "has not joined yet"):
+            await late.get("model", default="a guess")
+        self.assertIsNone(await late.get("model", local=True))
         with self.assertLogs("gossip_mesh", "WARNING") as logs:
-            self.assertIsNone(await late.get("model"))
+            self.assertEqual(len(await late.members()), 1)
         self.assertIn("has not joined yet", "".join(logs.output))
+
+    async def test_a_watch_waits_until_its_member_has_joined(self) -> None:
+        a = await self.member("a")
+        pause_agent(a)
+        self.addCleanup(os.kill, agent_pid(a), signal.SIGCONT)
+        late = await self.member("b", wait=False)
+        await late.set("local", 1)
+        changes = late.watch()
+        with self.assertLogs("gossip_mesh", "WARNING") as logs:
+            first = asyncio.ensure_future(changes.get())
+            while not logs.output and not first.done():
+                await asyncio.sleep(0.01)
+        self.assertFalse(first.done())
+
+        os.kill(agent_pid(a), signal.SIGCONT)
+        self.assertEqual((await soon(first)).key, "local")
 
     async def test_members_meet_by_an_invite_and_leave_when_closed(self) -> None:
         a, b = await self.pair()

@@ -5,7 +5,7 @@ use serde_json::json;
 
 #[test]
 fn a_query_is_escaped_and_leaves_out_unset_parameters() {
-    let get = |own| GetKey { key: "@a/b c&".into(), own }.encode().target;
+    let get = |own| GetKey { key: "@a/b c&".into(), own, local: false }.encode().target;
     assert_eq!(get(true), "/v1/key?key=%40a%2Fb+c%26&own=true");
     assert_eq!(get(false), "/v1/key?key=%40a%2Fb+c%26");
     assert_eq!(ListMembers::default().encode().target, "/v1/members");

@@ -28,6 +28,8 @@ pub enum Code {
     Changed = 7,
     /// Two members do not hold the same keys.
     Differs = 8,
+    /// The agent lacks the data to answer, and has changed nothing.
+    Incomplete = 9,
 }
 
 impl Code {
@@ -46,6 +48,7 @@ impl Code {
             6 => Self::Busy,
             7 => Self::Changed,
             8 => Self::Differs,
+            9 => Self::Incomplete,
             _ => Self::Failed,
         }
     }
@@ -62,6 +65,7 @@ pub enum Kind {
     Busy,
     Conflict,
     Differs,
+    Incomplete,
     NotFound,
     TooLarge,
     Forbidden,
@@ -93,7 +97,7 @@ pub enum Kind {
 
 impl Kind {
     /// The kinds without a field.
-    const PLAIN: [Self; 21] = [
+    const PLAIN: [Self; 22] = [
         Self::Failed,
         Self::Invalid,
         Self::NoAgent,
@@ -102,6 +106,7 @@ impl Kind {
         Self::Busy,
         Self::Conflict,
         Self::Differs,
+        Self::Incomplete,
         Self::NotFound,
         Self::TooLarge,
         Self::Forbidden,
@@ -128,6 +133,7 @@ impl Kind {
             Code::Busy => Self::Busy,
             Code::Changed => Self::Conflict,
             Code::Differs => Self::Differs,
+            Code::Incomplete => Self::Incomplete,
         }
     }
 
@@ -148,6 +154,7 @@ impl Kind {
             Self::Busy => "busy",
             Self::Conflict => "conflict",
             Self::Differs => "differs",
+            Self::Incomplete => "incomplete",
             Self::NotFound => "not_found",
             Self::TooLarge => "too_large",
             Self::Forbidden => "forbidden",
@@ -216,6 +223,10 @@ impl Failure {
 
     pub fn differs(message: impl Display) -> Self {
         Self::new(Code::Differs, message)
+    }
+
+    pub fn incomplete(message: impl Display) -> Self {
+        Self::new(Code::Incomplete, message)
     }
 
     /// Ends the command without an error message, because the reader of the output went away.
@@ -300,7 +311,7 @@ mod tests {
 
     #[test]
     fn a_code_survives_its_number() {
-        let others = [Code::Unacknowledged, Code::Namesake, Code::Busy, Code::Changed, Code::Differs];
+        let others = [Code::Unacknowledged, Code::Namesake, Code::Busy, Code::Changed, Code::Differs, Code::Incomplete];
         for code in [Code::Failed, Code::Input, Code::NoAgent].into_iter().chain(others) {
             assert_eq!(Code::from_number(code.number().into()), code);
         }

@@ -126,7 +126,11 @@ pub(crate) struct HoldArgs {
 
 #[derive(Args, Debug)]
 #[command(after_help = LOCKS_EXAMPLES)]
-pub(crate) struct LocksArgs {}
+pub(crate) struct LocksArgs {
+    /// List this agent's copy, even if no majority of the committee confirms it
+    #[arg(long)]
+    pub(crate) local: bool,
+}
 
 #[derive(Args, Debug)]
 #[command(after_help = ELECT_EXAMPLES)]
@@ -199,7 +203,11 @@ pub(crate) struct VoteArgs {
 
 #[derive(Args, Debug)]
 #[command(after_help = DECISIONS_EXAMPLES)]
-pub(crate) struct DecisionsArgs {}
+pub(crate) struct DecisionsArgs {
+    /// List this agent's copy, even if no majority of the committee confirms it
+    #[arg(long)]
+    pub(crate) local: bool,
+}
 
 /// A share of the voters.
 #[derive(Clone, Copy, Debug)]

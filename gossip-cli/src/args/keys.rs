@@ -29,8 +29,8 @@ number. A sketch records the number for its quantiles. A flag is true or false. 
 concurrently, on wins; for a strict-flag, off wins. A strict-flag is initially on.
 
 --if-absent and --if-version check only the local replica, which may differ from those of other agents. If the key does
-not match, nothing is written and the exit code is 7. A key written with --expires is removed everywhere after that
-time, unless it is written again.
+not match, nothing is written and the exit code is 7. It is 9 if the agent has not received the cluster's keys yet. A
+key written with --expires is removed everywhere after that time, unless it is written again.
 
 An own key written with --expires run is ephemeral: it is deleted when the agent leaves or restarts. Other members drop
 the key one minute after declaring the agent down.
@@ -237,8 +237,8 @@ pub(crate) struct GetArgs {
     /// Read a linearizable key through the committee
     #[arg(long, conflicts_with = "own")]
     pub(crate) agreed: bool,
-    /// Read this agent's possibly stale copy without querying the committee
-    #[arg(long, requires = "agreed")]
+    /// Read this agent's copy immediately, even if it may be incomplete or stale
+    #[arg(long)]
     pub(crate) local: bool,
     /// Maximum time to wait for the committee. Default: 10s
     #[arg(long, value_name = "TIME", requires = "agreed", conflicts_with = "local", value_parser = duration::parse)]
@@ -336,12 +336,15 @@ pub(crate) struct ListArgs {
     /// List only this member's own keys
     #[arg(long)]
     pub(crate) own: bool,
-    /// List this agent's copy of the linearizable keys
+    /// List the linearizable keys
     #[arg(long, conflicts_with_all = ["own", "watch"])]
     pub(crate) agreed: bool,
     /// After the list, print changes as they happen, without gaps or duplicates
     #[arg(long)]
     pub(crate) watch: bool,
+    /// List this agent's copy, even if it may be incomplete or stale
+    #[arg(long)]
+    pub(crate) local: bool,
 }
 
 #[derive(Args, Debug)]
@@ -412,4 +415,7 @@ pub(crate) struct ExportArgs {
     /// Export the own keys of all members, too
     #[arg(long)]
     pub(crate) all: bool,
+    /// Export this agent's copy, even if it may be incomplete
+    #[arg(long)]
+    pub(crate) local: bool,
 }

@@ -62,7 +62,8 @@ Exit codes:
   5 the agent stopped, because another live member has the same name
   6 the agent is busy; try again a little later
   7 not written: the key does not match --if-absent, --if-version or --pick
-  8 `gossip diff`: the two members had different keys";
+  8 `gossip diff`: the two members had different keys
+  9 incomplete: the agent lacks the data to answer, for example because it has not joined yet";
 
 /// Cluster membership, failure detection, shared state and broadcast over a gossip protocol.
 #[derive(Debug, Parser)]

@@ -24,7 +24,7 @@ pub(super) async fn set(client: &Client, args: SetArgs, json: bool) -> Result<()
 }
 
 pub(super) async fn get(client: &Client, args: GetArgs, json: bool) -> Result<(), Failure> {
-    client.call(&GetKey { key: args.key, own: args.own }).await?.show(json, |entry| {
+    client.call(&GetKey { key: args.key, own: args.own, local: args.local }).await?.show(json, |entry| {
         typed::note_others(entry);
         output::bytes(&typed::shown(&entry.content, args.raw))
     })
@@ -32,7 +32,7 @@ pub(super) async fn get(client: &Client, args: GetArgs, json: bool) -> Result<()
 
 pub(super) async fn siblings(client: &Client, args: SiblingsArgs, json: bool) -> Result<(), Failure> {
     let Entry { key, content, version, mut siblings, .. } =
-        client.call(&GetKey { key: args.key, own: args.own }).await?.typed;
+        client.call(&GetKey { key: args.key, own: args.own, local: false }).await?.typed;
     if siblings.is_empty() && content.kind == ValueType::Register {
         let (value, value_hex) = digits::split(&content.bytes());
         siblings.push(Sibling { value, value_hex, version });
@@ -53,7 +53,7 @@ pub(super) async fn resolve(client: &Client, args: ResolveArgs, json: bool) -> R
     let mut write = set_key(&args.key, &args.how);
     if let Some(value) = &args.value {
         // This fails if the key does not exist: a misspelt key has nothing to resolve.
-        client.call(&GetKey { key: args.key, own: args.how.own }).await?;
+        client.call(&GetKey { key: args.key, own: args.how.own, local: false }).await?;
         (write.value, write.value_hex) = text_or_hex(argument_or_stdin(client, value, Kind::Value).await?);
     } else {
         write.pick = args.pick;
@@ -74,7 +74,7 @@ pub(super) async fn delete(client: &Client, args: DeleteArgs, json: bool) -> Res
 }
 
 pub(super) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<(), Failure> {
-    let mut entries = client.list(&ListKeys { prefix: Some(args.prefix), own: args.own }).await?;
+    let mut entries = client.list(&ListKeys { prefix: Some(args.prefix), own: args.own, local: args.local }).await?;
     let mut out = output::Buffered::default();
     let mut before = "{\"entries\":[";
     while let Some(entry) = entries.next_json().await? {

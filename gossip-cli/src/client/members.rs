@@ -12,13 +12,12 @@ pub(super) async fn list(client: &Client, args: MembersArgs, json: bool) -> Resu
     let MembersArgs { all, name, status, skill, tag, why, .. } = args;
     let request = ListMembers { all, name, status, skill, tag, why };
     let answer = client.call(&request).await?;
+    if answer.joining {
+        output::warn("the agent has not joined yet, so the cluster may have more members");
+    }
     let has_routes = !json && answer.members.iter().any(|member| member.route.is_some());
     // A filter may hide the relays, whose names are needed.
-    let all = if has_routes {
-        client.without_warning().call(&ListMembers::default()).await?.members.clone()
-    } else {
-        Vec::new()
-    };
+    let all = if has_routes { client.call(&ListMembers::default()).await?.members.clone() } else { Vec::new() };
     answer.show(json, |answer| {
         if request.why.is_some() {
             let rows: Vec<Vec<String>> = answer.members.iter().map(why::row).collect();

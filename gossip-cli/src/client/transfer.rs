@@ -124,11 +124,14 @@ fn show(total: &Imported, json: bool) -> Result<(), Failure> {
 }
 
 pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Failure> {
-    if has_partial_view(client).await {
-        output::warn("the export may be partial because this agent has refused keys; run the export on another member");
+    if !args.local && has_partial_view(client).await {
+        return Err(Failure::incomplete(
+            "nothing was exported: this agent has refused keys, so its copy is incomplete",
+        )
+        .hint("run the export on another member; --local exports the keys that this agent has"));
     }
     let mut out = Export::default();
-    let keys = |prefix: &str| ListKeys { prefix: Some(prefix.into()), own: false };
+    let keys = |prefix: &str| ListKeys { prefix: Some(prefix.into()), own: false, local: args.local };
     // The agent lists own keys after the shared ones. In the file all keys are sorted together.
     let mut own = BTreeMap::new();
     let only_own = args.prefix.starts_with('@');

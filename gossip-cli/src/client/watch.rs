@@ -10,12 +10,13 @@ use crate::exit::Failure;
 use crate::output::{self, printable};
 
 pub(super) async fn watch(client: &Client, args: WatchArgs, json: bool) -> Result<(), Failure> {
-    let request = WatchKeys { prefix: Some(args.prefix), own: args.own, from: args.from, list: false };
+    let request = WatchKeys { prefix: Some(args.prefix), own: args.own, from: args.from, list: false, local: false };
     follow(client, &request, args.count, json).await
 }
 
 pub(super) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<(), Failure> {
-    follow(client, &WatchKeys { prefix: Some(args.prefix), own: args.own, from: None, list: true }, None, json).await
+    let request = WatchKeys { prefix: Some(args.prefix), own: args.own, from: None, list: true, local: args.local };
+    follow(client, &request, None, json).await
 }
 
 /// Prints lines until `left` changes have been printed. Entries of the initial list are not counted.

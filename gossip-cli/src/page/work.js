@@ -65,8 +65,8 @@ async function sampleCommittee() {
   // After a failure the earlier rows stay, with the warning.
   const unconfirmed = () => ({ stale: true });
   const [held, proposed] = await Promise.all([
-    ask("/v1/committee/locks").catch(unconfirmed),
-    ask("/v1/committee/decisions").catch(unconfirmed),
+    ask("/v1/committee/locks", { local: "true" }).catch(unconfirmed),
+    ask("/v1/committee/decisions", { local: "true" }).catch(unconfirmed),
   ]);
   const warning = (/** @type {any} */ answer) =>
     answer.stale ? " This list may be stale, because no quorum has confirmed it." : "";

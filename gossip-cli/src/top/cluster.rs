@@ -72,7 +72,7 @@ impl Cluster {
         let status = client.call(&GetStatus).await?;
         // A warning would corrupt the screen, which shows the agent's problems anyway.
         let request = ListMembers { all: true, ..ListMembers::default() };
-        let members = client.without_warning().call(&request).await?.typed.members;
+        let members = client.call(&request).await?.typed.members;
         let cluster = Self::new(info, status, &members, &client.call(&GetRtt::default()).await?.members);
         // An agent of the first release has no tasks and no committee.
         Ok(Self { work: Work::look(client).await.unwrap_or_default(), ..cluster })

@@ -69,8 +69,8 @@ impl Work {
     }
 
     async fn ask_committee(&mut self, client: &Client) -> Result<(), Failure> {
-        let all = ListDecisions::default();
-        let (locks, decisions) = tokio::try_join!(client.call(&ListLocks), client.call(&all))?;
+        let all = ListDecisions { local: true, ..ListDecisions::default() };
+        let (locks, decisions) = tokio::try_join!(client.call(&ListLocks { local: true }), client.call(&all))?;
         self.is_stale = locks.stale || decisions.stale;
         self.locks = locks.typed.locks;
         self.votes = decisions.typed.decisions;

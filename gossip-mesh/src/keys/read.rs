@@ -23,7 +23,7 @@ impl<P: Address> Mesh<P> {
 }
 
 pub(super) fn incomplete() -> Error {
-    Error::new(ErrorKind::Busy, "this member has not joined yet, so it may be missing keys")
+    Error::new(ErrorKind::Incomplete, "this member has not joined yet, so it may be missing keys")
         .hint("await `Mesh::ready`; `Mesh::problems` shows what it is waiting for")
         .with_source(KvError::Incomplete)
 }

@@ -17,6 +17,7 @@ from .errors import (
     Conflict,
     Error,
     Fail,
+    Incomplete,
     InvalidInput,
     LockLost,
     NotFound,
@@ -30,7 +31,7 @@ from .mesh import Member, Mesh
 
 __all__ = [
     "AgentUnreachable", "Busy", "Call", "Change", "Conflict", "CurrentTask", "Decision", "Error", "Executor", "Fail",
-    "Feed", "InvalidInput", "LockLost", "Member", "Mesh", "Message", "NotFound", "Retry", "Task", "TaskFailed",
-    "TaskOptions", "TaskStatus", "Unconfirmed", "WaitTimeout", "around_job", "call", "current_task", "on_start",
-    "worker",
+    "Feed", "Incomplete", "InvalidInput", "LockLost", "Member", "Mesh", "Message", "NotFound", "Retry", "Task",
+    "TaskFailed", "TaskOptions", "TaskStatus", "Unconfirmed", "WaitTimeout", "around_job", "call", "current_task",
+    "on_start", "worker",
 ]  # fmt: skip

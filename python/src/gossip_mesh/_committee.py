@@ -172,14 +172,15 @@ class Committee(Session):
         """Casts this member's vote on a proposal."""
         await self.api.call("POST /v1/committee/vote", id=proposal, yes=yes, reason=reason)
 
-    async def decisions(self) -> list[Decision]:
-        """Lists the proposals, open ones included."""
-        return [_decision(it) for it in (await self.api.call("GET /v1/committee/decisions"))["decisions"]]
+    async def decisions(self, *, local: bool = False) -> list[Decision]:
+        """Lists the proposals, open ones included. Without a quorum, raises `Incomplete` unless `local` is set."""
+        listed = await self.api.call("GET /v1/committee/decisions", local=local)
+        return [_decision(it) for it in listed["decisions"]]
 
     async def decision(self, proposal: int) -> Decision:
         """Waits for the outcome of a proposal. Cancel safe."""
         while True:
-            found = await self.api.call("GET /v1/committee/decisions", id=proposal, wait_ms=60_000)
+            found = await self.api.call("GET /v1/committee/decisions", id=proposal, wait_ms=60_000, local=True)
             if (decision := _decision(found["decisions"][0])).outcome != "open":
                 return decision
 

@@ -1,13 +1,18 @@
 """The key-value store, of which every member has a copy."""
 
+import asyncio
 from collections.abc import AsyncGenerator, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal
 
 from ._feed import Feed
+from ._http import log
 from ._session import Session, batches
 from ._values import Json, Kind, decode, encode, from_field, millis, to_field
-from .errors import NotFound, Unconfirmed
+from .errors import Incomplete, NotFound, Unconfirmed
+
+# The pause before a watch asks an agent that has not joined for its keys again.
+_RETRY_SECONDS = 0.25
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,10 +30,13 @@ def _value(entry: Json, kind: Kind) -> Any:
 
 
 class Keys(Session):
-    async def get(self, key: str, kind: Kind = None, *, default: Any = None) -> Any:
-        """Reads a key from the local replica. `@NAME/KEY` is the own key of member NAME."""
+    async def get(self, key: str, kind: Kind = None, *, default: Any = None, local: bool = False) -> Any:
+        """Reads a key from the local replica. `@NAME/KEY` is the own key of member NAME.
+
+        Raises `Incomplete` for a missing key if the member has not joined yet, unless `local` is set.
+        """
         try:
-            return _value(await self.api.call("GET /v1/key", key=key), kind)
+            return _value(await self.api.call("GET /v1/key", key=key, local=local), kind)
         except NotFound:
             return default
 
@@ -77,15 +85,18 @@ class Keys(Session):
             return False
         return True
 
-    async def items(self, prefix: str = "", kind: Kind = None) -> dict[str, Any]:
-        """Reads all keys with a prefix. If no prefix is given, members' own keys are excluded."""
-        listed = await self.api.call("GET /v1/keys", prefix=prefix or None)
+    async def items(self, prefix: str = "", kind: Kind = None, *, local: bool = False) -> dict[str, Any]:
+        """Reads all keys with a prefix. If no prefix is given, members' own keys are excluded.
+
+        Raises `Incomplete` if the member has not joined yet, unless `local` is set.
+        """
+        listed = await self.api.call("GET /v1/keys", prefix=prefix or None, local=local)
         return {entry["key"]: _value(entry, kind) for entry in listed["entries"] if prefix or entry["key"][:1] != "@"}
 
     def watch(self, prefix: str = "", kind: Kind = None) -> Feed[Change]:
         """Yields the keys with a prefix, then their changes. A slow reader may skip intermediate values of a key.
 
-        Reads are cancel safe.
+        It waits while the member has not joined. Reads are cancel safe.
         """
         return Feed(self._changes(prefix, kind))
 
@@ -93,13 +104,14 @@ class Keys(Session):
         # After a restart or a gap, a new list is compared with the versions that were reported.
         versions: dict[str, str] = {}
         unlisted: dict[str, str] = {}
+        has_warned = False
         while True:
             lines = self.api.follow("GET /v1/watch", prefix=prefix or None, list=True)
             try:
                 async for line in lines:
                     match line:
                         case {"event": "start"}:
-                            unlisted = dict(versions)
+                            unlisted, has_warned = dict(versions), False
                             yield None
                         case {"event": "key", "key": key} if key[:1] == "@" and not prefix:
                             pass
@@ -116,5 +128,10 @@ class Keys(Session):
                                 yield Change(key, None, deleted=True)
                         case {"event": "lagged"}:
                             break
+            except Incomplete as error:
+                if not has_warned:
+                    log.warning("the watch waits for the keys: %s", error)
+                has_warned = True
+                await asyncio.sleep(_RETRY_SECONDS)
             finally:
                 await lines.aclose()

@@ -40,6 +40,10 @@ class Unconfirmed(Error):
     """The cluster did not respond in time. The operation may still take effect."""
 
 
+class Incomplete(Error):
+    """The member lacks the data to answer, for example because it has not joined yet. Nothing was changed."""
+
+
 class WaitTimeout(Unconfirmed, TimeoutError):
     """The wait timed out. The task or feed is unaffected."""
 
@@ -79,7 +83,14 @@ class Fail(Error):
     """Raise this in a worker to fail the task without retrying."""
 
 
-_BY_EXIT_CODE: dict[int, type[Error]] = {2: InvalidInput, 3: AgentUnreachable, 4: Unconfirmed, 6: Busy, 7: Conflict}
+_BY_EXIT_CODE: dict[int, type[Error]] = {
+    2: InvalidInput,
+    3: AgentUnreachable,
+    4: Unconfirmed,
+    6: Busy,
+    7: Conflict,
+    9: Incomplete,
+}
 
 
 def from_agent(answer: Mapping[str, Any], status: int = 0) -> Error:

@@ -32,9 +32,8 @@ impl ApiError {
         Self { status: StatusCode::NOT_FOUND, failure: Failure::failed(message) }
     }
 
-    pub(super) fn suffixed(mut self, suffix: &str) -> Self {
-        self.failure.message += suffix;
-        self
+    pub(super) fn is_incomplete(&self) -> bool {
+        self.failure.code == Code::Incomplete
     }
 
     pub(super) fn with_status(self, status: StatusCode) -> Self {
@@ -72,7 +71,11 @@ impl ApiError {
 
 impl From<Failure> for ApiError {
     fn from(failure: Failure) -> Self {
-        let status = if failure.code == Code::Input { StatusCode::BAD_REQUEST } else { StatusCode::CONFLICT };
+        let status = match failure.code {
+            Code::Input => StatusCode::BAD_REQUEST,
+            Code::Incomplete => StatusCode::SERVICE_UNAVAILABLE,
+            _ => StatusCode::CONFLICT,
+        };
         Self { status, failure }
     }
 }
@@ -120,6 +123,7 @@ pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
         KvError::NotFound => ApiError::not_found(format!("no key {key:?}")).hint(
             "`gossip list` shows the keys known to this agent; use --agreed for an agreed key, or --own for an own key",
         ),
+        KvError::Incomplete => Failure::incomplete(message).into(),
         KvError::TooLarge { .. } => too_large(message),
         KvError::ReservedKey => {
             ApiError::input(message).hint("@NAME/KEY is a member's own key; to write your own, use --own KEY")

@@ -94,7 +94,7 @@ pub(super) fn warn_if_stale(is_stale: bool) {
 }
 
 /// Lists locks and roles.
-pub(in crate::client) async fn locks(client: &Client, json: bool) -> Result<(), Failure> {
+pub(in crate::client) async fn locks(client: &Client, local: bool, json: bool) -> Result<(), Failure> {
     let row = |Lock { name, role, token, holder, note, waiting }| {
         let waiting: Vec<String> = waiting.into_iter().map(|claim| claim.member).collect();
         let kind = if role { "role" } else { "lock" };
@@ -107,7 +107,7 @@ pub(in crate::client) async fn locks(client: &Client, json: bool) -> Result<(), 
             note.unwrap_or_default(),
         ]
     };
-    let answer = client.call(&ListLocks).await?;
+    let answer = client.call(&ListLocks { local }).await?;
     warn_if_stale(answer.stale);
     answer.show(json, |answer| {
         let rows: Vec<Vec<String>> = answer.locks.iter().cloned().map(row).collect();

@@ -93,7 +93,10 @@ pub(super) fn refusal(failure: Failure) -> CallToolResult {
     let warning = if lacks_agent { "" } else { WARNING };
     let mut text = hints::with_arguments(&failure.message) + &hint;
     cut_text(&mut text, MAX_LIST);
-    CallToolResult::error(vec![ContentBlock::text(format!("{text}\n{warning}").trim_end())])
+
+    let mut result = CallToolResult::error(vec![ContentBlock::text(format!("{text}\n{warning}").trim_end())]);
+    result.meta.get_or_insert_default().0.insert("kind".into(), failure.kind.name().into());
+    result
 }
 
 /// Shortens texts to `longest` bytes, and lists and maps in proportion. The fields of the answer itself stay.

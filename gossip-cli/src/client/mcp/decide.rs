@@ -51,7 +51,7 @@ impl Mesh {
     async fn read_decisions(&self, Parameters(args): Parameters<ReadDecisions>) -> CallToolResult {
         let id = args.id.filter(|id| *id > 0);
         let wait = id.map_or(Duration::ZERO, |_| deadline(args.wait_seconds) - Instant::now());
-        let request = ListDecisions { id, wait_ms: Some(millis(wait)) };
+        let request = ListDecisions { id, wait_ms: Some(millis(wait)), local: false };
         let found = self.calls.wait(Instant::now() + Duration::from_secs(60), self.request(&request)).await;
         answer(found.unwrap_or_else(|| Err(stopped())).map(|mut found| {
             found.json["decisions"].as_array_mut().into_iter().for_each(|all| all.reverse());
@@ -75,7 +75,7 @@ impl Mesh {
         }
         sleep(FOUNDING_DELAY).await;
         // The agent calls its knowledge stale while it has not joined its cluster.
-        let has_joined = !self.request(&ListLocks).await?.stale;
+        let has_joined = !self.request(&ListLocks { local: true }).await?.stale;
         let members = self.request(&GetStatus).await?.typed.members;
         let declared = self.request(&GetConfig).await?.typed.config["agent"]["committee"].take();
         let is_declared = declared.is_number() || declared.as_array().is_some_and(|names| !names.is_empty());
@@ -151,7 +151,8 @@ impl Mesh {
     }
 
     async fn decision(&self, id: u64) -> Result<Decision, Failure> {
-        let found = self.request(&ListDecisions { id: Some(id), wait_ms: None }).await?.typed.decisions.pop();
+        let found =
+            self.request(&ListDecisions { id: Some(id), wait_ms: None, local: false }).await?.typed.decisions.pop();
         found.ok_or_else(|| Failure::failed(format!("there is no proposal {id}")))
     }
 }

@@ -138,7 +138,7 @@ impl Mesh {
     /// Waits until none of these locks is held with the given token.
     async fn await_release(&self, held: &[(String, Option<u64>)]) -> Result<(), Failure> {
         let is_mine = |lock: &api::Lock| lock.holder.is_some() && held.contains(&(lock.name.clone(), Some(lock.token)));
-        while !held.is_empty() && self.request(&ListLocks).await?.locks.iter().any(is_mine) {
+        while !held.is_empty() && self.request(&ListLocks { local: true }).await?.locks.iter().any(is_mine) {
             sleep(RELEASE_CHECK).await;
         }
         Ok(())

@@ -77,7 +77,8 @@ impl Proposals {
     }
 
     async fn look(&self, me: &str) -> Result<(), Failure> {
-        let decisions = self.link.client()?.call(&ListDecisions::default()).await?.typed.decisions;
+        let request = ListDecisions { local: true, ..ListDecisions::default() };
+        let decisions = self.link.client()?.call(&request).await?.typed.decisions;
         let mut known = self.known.lock().await;
         for decision in &decisions {
             if let Some(event) = news(&mut known, me, decision) {

@@ -26,7 +26,9 @@ impl Mesh {
         }
         let written = match self.request_write(&args, Some("all")).await {
             // Nothing was written. The model has not asked for a quorum, so it must not need one.
-            Err(failure) if failure.kind == Kind::Failed => self.request_write(&args, None).await?,
+            Err(failure) if matches!(failure.kind, Kind::Failed | Kind::Incomplete) => {
+                self.request_write(&args, None).await?
+            }
             outcome => outcome?,
         };
         self.check_joined("the key was changed").await?;
@@ -43,7 +45,7 @@ impl Mesh {
                 .into(),
         };
         let is_conditional = args.if_absent || args.if_version.is_some();
-        let warning = if is_conditional { self.readiness_note().await } else { String::new() };
+        let warning = if is_conditional { self.solitude_note().await } else { "" };
         Ok((format!("{did} the key. {spread}{warning}"), written.json))
     }
 

@@ -30,7 +30,7 @@ pub(in crate::client) async fn card(client: &Client, command: CardCommand, json:
         }
         CardCommand::Show { member } => {
             let (own, key) = (member.is_none(), member.map_or("card".into(), |member| format!("@{member}/card")));
-            let card = client.call(&GetKey { key, own }).await?.content.bytes();
+            let card = client.call(&GetKey { key, own, local: false }).await?.content.bytes();
             output::line(&printable_json(&String::from_utf8_lossy(&card)))
         }
     }

@@ -16,6 +16,8 @@ parameters! {
         pub key: String,
         /// Use this member's own keys.
         pub own: bool,
+        /// Respond immediately from the keys that this agent has. Otherwise status 503 means that it may be missing some.
+        pub local: bool,
     }
 
     /// Delete a key.
@@ -44,6 +46,8 @@ parameters! {
         pub prefix: Option<String>,
         /// Use this member's own keys.
         pub own: bool,
+        /// Respond immediately from the keys that this agent has. Otherwise status 503 means that it may be missing some.
+        pub local: bool,
     }
 
     /// Stream changes of keys as they happen: one JSON object per line.
@@ -60,6 +64,8 @@ parameters! {
         pub from: Option<String>,
         /// Start with the current keys.
         pub list: bool,
+        /// Respond immediately from the keys that this agent has. Otherwise status 503 means that it may be missing some.
+        pub local: bool,
     }
 
     /// Compare the keys of this agent with those of another member, and exchange missing writes.

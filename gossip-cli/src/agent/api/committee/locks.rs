@@ -12,6 +12,7 @@ use gossip_mesh::committee::{Committee, TIME_TO_STOP};
 use hyper::body::Bytes;
 use tokio::time::Instant;
 
+use super::freshness;
 use super::queues::{Names, Queues, described};
 use super::seats::await_registry;
 use crate::agent::api::error::ApiError;
@@ -29,8 +30,8 @@ const WAITING: usize = 16;
 const SHARED_FROM: usize = 16 << 10;
 
 /// Lists locks and roles, with those that have them and those that wait.
-pub(crate) async fn locks(state: &State) -> Result<Rendered<Locks>, ApiError> {
-    let stale = !state.committee.refresh().await;
+pub(crate) async fn locks(state: &State, local: bool) -> Result<Rendered<Locks>, ApiError> {
+    let stale = freshness::refresh(state, local).await?;
     await_registry(state).await?;
     let render = || {
         let locks: Vec<_> = state.committee.inspect(|layer, node| {

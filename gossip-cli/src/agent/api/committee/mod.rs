@@ -1,6 +1,7 @@
 //! The committee: its members, locks, votes and agreed keys.
 
 pub(super) mod agreed;
+mod freshness;
 pub(super) mod locks;
 pub(super) mod queues;
 pub(super) mod seats;

@@ -6,6 +6,7 @@ use gossip_api::current::{Ballot, Choice, Decision, Decisions, ListDecisions, Pr
 use gossip_committee::registry::{Command, Outcome, Poll, Registry, Reply};
 use tokio::time::Instant;
 
+use super::freshness;
 use super::queues::Names;
 use super::seats::time;
 use crate::agent::api::error::ApiError;
@@ -68,7 +69,7 @@ pub(crate) async fn vote(state: &State, request: Vote) -> Result<Voted, ApiError
 pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<Rendered<Decisions>, ApiError> {
     let (id, wait) = (request.id, request.wait_ms.unwrap_or(0).min(LONGEST_WAIT_MS));
     let deadline = Instant::now() + Duration::from_millis(wait);
-    let stale = !state.committee.refresh().await;
+    let stale = freshness::refresh(state, request.local).await?;
     let mut changes = state.committee.changes();
     loop {
         let is_decided = state.committee.read(time(None), |registry, _| {

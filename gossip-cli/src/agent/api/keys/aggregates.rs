@@ -10,6 +10,7 @@ use hyper::StatusCode;
 use std::net::SocketAddr;
 
 use crate::agent::api::error::{ApiError, of_key};
+use crate::agent::api::gate;
 use crate::agent::api::names::name_of;
 use crate::agent::api::state::State;
 use crate::profile::Profile;
@@ -22,7 +23,8 @@ const BINS: usize = 10;
 const TOP: u64 = 10;
 
 /// Shows one aggregate, or the names of all.
-pub(crate) fn show(state: &State, request: &GetAggregates) -> Result<Aggregates, ApiError> {
+pub(crate) async fn show(state: &State, request: &GetAggregates) -> Result<Aggregates, ApiError> {
+    gate::await_keys(state).await?;
     let Some(name) = &request.name else { return Ok(all(state)) };
     state.handle.inspect(|node, _| {
         let (aggregates, members) = (node.aggregates(), node.members());

@@ -10,6 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::selection::{PAGE_BYTES, Pages, Selection};
 use crate::agent::api::error::ApiError;
+use crate::agent::api::gate;
 use crate::agent::api::http::answer::{Answer, Reply};
 use crate::agent::api::http::budget::SMALL;
 use crate::agent::api::http::pipe::{self, pipe};
@@ -45,7 +46,10 @@ impl AsRef<[u8]> for Buffered {
     }
 }
 
-pub(crate) fn list(state: &State, request: ListKeys) -> Result<Listing, ApiError> {
+pub(crate) async fn list(state: &State, request: ListKeys) -> Result<Listing, ApiError> {
+    if !request.local {
+        gate::await_keys(state).await?;
+    }
     let pages = Pages::new(Selection::new(state, request.prefix, request.own)?);
     Ok(Listing { handle: state.handle.clone(), pages, begun: false, permits: Arc::clone(&state.whole_key_lists.0) })
 }

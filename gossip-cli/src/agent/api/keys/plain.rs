@@ -11,23 +11,31 @@ use super::selection::check_owner;
 use super::terms::Terms;
 use super::wait::Wait;
 use crate::agent::api::error::{ApiError, of_key};
-use crate::agent::api::gate::Gate;
+use crate::agent::api::gate;
 use crate::agent::api::http::request::bytes;
 use crate::agent::api::state::State;
 use crate::agent::content::{entry, siblings};
 use crate::agent::keyname;
 use crate::exit::Failure;
 
-pub(crate) fn get(state: &State, gate: &Gate, GetKey { key: text, own }: &GetKey) -> Result<Entry, ApiError> {
+pub(crate) async fn get(state: &State, GetKey { key: text, own, local }: &GetKey) -> Result<Entry, ApiError> {
     let (scope, key) = keyname::parse(text, *own, state.me)?;
-    let found = state.handle.inspect(|node, _| node.kv().key(scope, key.as_bytes()).map(|it| entry(text.clone(), it)));
-    if found.is_none() && !own {
-        check_owner(state, text)?;
+    let read = || {
+        let found =
+            state.handle.inspect(|node, _| node.kv().key(scope, key.as_bytes()).map(|it| entry(text.clone(), it)));
+        if found.is_none() && !own {
+            check_owner(state, text)?;
+        }
+        found.ok_or_else(|| of_key(text, KvError::NotFound))
+    };
+    if *local {
+        return read();
     }
-    found.ok_or_else(|| gate.qualify(of_key(text, KvError::NotFound)))
+    gate::refresh(state, scope, key).await;
+    gate::attempt(state, read).await
 }
 
-pub(crate) async fn set(state: &State, _: &Gate, request: SetKey) -> Result<Written, ApiError> {
+pub(crate) async fn set(state: &State, request: SetKey) -> Result<Written, ApiError> {
     let SetKey { key: text, value, value_hex, pick, own, expires_ms, if_absent, if_version, wait, timeout_ms } =
         request;
     let value = (value.is_some() || value_hex.is_some()).then(|| bytes("value", value, value_hex)).transpose()?;
@@ -38,19 +46,24 @@ pub(crate) async fn set(state: &State, _: &Gate, request: SetKey) -> Result<Writ
     let set = |node: &mut Node<SocketAddr>, now, value: &[u8], options: &WriteOptions| {
         node.kv_mut(now).set_with(scope, key.as_bytes(), value, options).map_err(|error| of_key(&text, error))
     };
-    let written = match (value, pick) {
+    let write = || match (&value, &pick) {
         (Some(value), None) => state.write(&text, &terms, |node, now| {
             let options = terms.check(&text, node.kv().key(scope, key.as_bytes()))?;
-            set(node, now, &value, &options)
-        })?,
+            set(node, now, value, &options)
+        }),
         (None, Some(version)) => state.write(&text, &terms, |node, now| {
             let found = node.kv().key(scope, key.as_bytes());
             let options = terms.check(&text, found)?;
-            let value = found.and_then(|found| picked(found, &version)).ok_or_else(|| no_sibling(&text, &version))?;
+            let value = found.and_then(|found| picked(found, version)).ok_or_else(|| no_sibling(&text, version))?;
             set(node, now, &value, &options)
-        })?,
-        _ => return Err(ApiError::input("a write requires either `value` or `pick` (the version of a current value)")),
+        }),
+        _ => Err(ApiError::input("a write requires either `value` or `pick` (the version of a current value)")),
     };
+    if pick.is_some() {
+        gate::refresh(state, scope, key).await;
+    }
+    let written = gate::attempt(state, write).await?;
+    drop(value);
     wait.answer(state, text, written).await
 }
 
@@ -64,7 +77,7 @@ fn no_sibling(shown: &str, version: &str) -> ApiError {
         .with_status(StatusCode::PRECONDITION_FAILED)
 }
 
-pub(crate) async fn delete(state: &State, gate: &Gate, request: DeleteKey) -> Result<Written, ApiError> {
+pub(crate) async fn delete(state: &State, request: DeleteKey) -> Result<Written, ApiError> {
     let DeleteKey { key: text, own, if_version, wait, timeout_ms } = request;
     let wait = Wait::read(wait.as_deref(), timeout_ms)?;
     let terms = Terms::read(None, false, if_version, wait.quorum)?;
@@ -72,6 +85,7 @@ pub(crate) async fn delete(state: &State, gate: &Gate, request: DeleteKey) -> Re
     if !own {
         check_owner(state, &text)?;
     }
-    let written = state.delete(&text, scope, key.as_bytes(), &terms).map_err(|error| gate.qualify(error))?;
+    gate::refresh(state, scope, key).await;
+    let written = gate::attempt(state, || state.delete(&text, scope, key.as_bytes(), &terms)).await?;
     wait.answer(state, text, written).await
 }

@@ -12,6 +12,7 @@ use hyper::body::Bytes;
 use super::selection::{PAGE_BYTES, Pages, Selection};
 use super::shared_lines::Lines;
 use crate::agent::api::error::ApiError;
+use crate::agent::api::gate;
 use crate::agent::api::http::stream::{self, Source, Stream, line};
 use crate::agent::api::state::State;
 use crate::agent::content::{self, last_version};
@@ -19,9 +20,9 @@ use crate::agent::keyname::Shown;
 use crate::agent::line::key_change;
 
 /// Streams the list of keys if that is asked for, and then their changes: from now on, or after a revision.
-pub(crate) fn watch(
+pub(crate) async fn watch(
     state: &State,
-    WatchKeys { prefix, own, from, list }: WatchKeys,
+    WatchKeys { prefix, own, from, list, local }: WatchKeys,
 ) -> Result<Stream<WatchLine>, ApiError> {
     let selection = Selection::new(state, prefix, own)?;
     let run = state.run();
@@ -29,6 +30,10 @@ pub(crate) fn watch(
     if list && from.is_some() {
         return Err(ApiError::input("`list` and `from` cannot be used together"));
     }
+    if list && !local {
+        gate::await_keys(state).await?;
+    }
+
     let changes = Arc::clone(&state.changes);
     let now = state.handle.inspect(|node, _| changes.revision(node));
     let after = from.unwrap_or(now);

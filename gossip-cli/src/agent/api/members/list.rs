@@ -8,6 +8,7 @@ use gossip_core::{CommandError, Instant, Members, NodeId, Route, Status};
 use gossip_member::Placement;
 
 use crate::agent::api::error::ApiError;
+use crate::agent::api::gate;
 use crate::agent::api::lists::{List, Rendered, with_rows};
 use crate::agent::api::names::{member_named, member_preferring, name_of};
 use crate::agent::api::state::State;
@@ -22,12 +23,17 @@ struct Filter {
 }
 
 pub(crate) async fn members(state: &State, request: &ListMembers) -> Result<Rendered<api::Members>, ApiError> {
-    let render = || Ok(with_rows(&api::Members::default(), "members", rows(state, request)?.into_iter()));
-    state.lists.respond(List::Members, format!("{request:?}"), render).await
+    let filter = Filter::new(request)?;
+    if request.name.is_some() || request.skill.is_some() || !request.tag.is_empty() {
+        gate::await_members(state).await?;
+    }
+    let joining = gate::is_joining(state);
+    let head = filled!(api::Members { joining });
+    let render = || Ok(with_rows(&head, "members", rows(state, request, &filter)?.into_iter()));
+    state.lists.respond(List::Members, format!("{joining} {request:?}"), render).await
 }
 
-fn rows(state: &State, request: &ListMembers) -> Result<Vec<api::Member>, ApiError> {
-    let filter = Filter::new(request)?;
+fn rows(state: &State, request: &ListMembers, filter: &Filter) -> Result<Vec<api::Member>, ApiError> {
     let skilled = request.skill.as_deref().map(|skill| card::skilled(state, skill));
     let only =
         request.why.as_deref().filter(|name| !name.is_empty()).map(|name| member_named(state, name)).transpose()?;
