@@ -128,7 +128,7 @@ fn agents_of_different_clusters_refuse_and_count_each_others_packets() {
     let second = site.start("b", &["--cluster", "two", "--join", first.addr()]);
     first.poll("a dropped packet", |agent| (agent.info()["stats"]["dropped_checksum"] != 0).then_some(()));
     assert_eq!(first.status_of("b"), None);
-    assert_eq!(second.status_of("a"), None);
+    assert_eq!(second.ask(&["members", "--all"])["members"].as_array().unwrap().len(), 1);
 }
 
 #[test]
