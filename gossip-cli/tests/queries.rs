@@ -39,7 +39,7 @@ fn members_with_a_handler_answer_and_all_are_counted() {
     let said: Vec<_> = answers.iter().map(|(from, line)| (from.as_str(), line["data"].as_str().unwrap())).collect();
     assert_eq!(said, [("a", "a\nwith\ndata"), ("b", "b\nwith\ndata")]);
     let expected = serde_json::json!({
-        "event": "end", "asked": 3, "acknowledged": 3, "answered": 2, "failed": 0, "no_handler": 1
+        "event": "end", "asked": 3, "acknowledged": 3, "answered": 2, "failed": 0, "no_handler": 1, "silent": []
     });
     assert_eq!(end, expected);
 }
@@ -71,7 +71,7 @@ fn a_handler_that_fails_or_says_too_much_is_answered_as_such() {
     let agent = site.start("a", &["--on-query", "bad=exit 7", "--on-query", "much=head -c 100000 /dev/zero"]);
     for (name, why) in [("bad", "the handler failed"), ("much", "the answer is longer than")] {
         let ended = agent.run(&["query", name]);
-        ended.refused(1, &["warning: a: ", why, "no answer: asked 1, acknowledged 1, answered 0", "hint"]);
+        ended.refused(1, &["warning: a: ", why, "1 failed: asked 1, acknowledged 1, answered 0", "hint"]);
     }
     agent.run(&["query", "none"]).refused(1, &["no answer", "--on-query"]);
     let info = agent.info();
@@ -85,7 +85,7 @@ fn a_handler_that_takes_too_long_is_killed_and_the_query_ends_in_time() {
     let agent = with_growing_timeout(1000, |timeout| {
         let agent = site.start("a", &["--on-query", "slow=sleep 1000"]);
         let ended = agent.run(&["query", "slow", "--timeout", timeout]);
-        ended.refused(1, &["asked 1", "answered 0"]);
+        ended.refused(4, &["no response from a", "asked 1", "answered 0"]);
         if ended.stderr.contains("acknowledged 1") { Ok(agent) } else { Err(ended) }
     });
     agent.poll("the kill counted", |agent| (agent.info()["on_query"]["timed_out"] == 1).then_some(()));

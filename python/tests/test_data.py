@@ -120,7 +120,10 @@ class DataTest(Case):
             return await answers(4) == expected
 
         await eventually(lambda: are({"a": 0.25, "b": -4}))
-        self.assertEqual(await answers(0), {"a": "ZeroDivisionError: division by zero", "b": 0})
+        with self.assertRaisesRegex(Error, "failed on a: ZeroDivisionError") as failed:
+            await answers(0)
+        received = {it.sender: it.error or it.value for it in failed.exception.answers}
+        self.assertEqual(received, {"a": "ZeroDivisionError: division by zero", "b": 0})
         tagged = await a.query("inverse", 1, tags={"role": "b"}, timeout=PATIENCE)
         self.assertEqual([it.sender for it in tagged], ["b"])
         a.handler("inverse")(negative)

@@ -83,7 +83,10 @@ pub(super) async fn query(client: &Client, args: QueryArgs, json: bool) -> Resul
     let request = Query { name: args.name, data, data_hex, tags: args.tag, timeout_ms: Some(millis(args.timeout)) };
     let mut source = client.stream(&request).await?;
     loop {
-        let line = source.expect().await?;
+        let line = source
+            .expect()
+            .await
+            .map_err(|lost| Failure::unacknowledged(format!("{}; handlers may have run", lost.message)))?;
         line.show(json, |_| Ok(()))?;
         match line.typed {
             QueryLine::End(counts) => return ended(&counts, json),
@@ -96,21 +99,35 @@ pub(super) async fn query(client: &Client, args: QueryArgs, json: bool) -> Resul
     }
 }
 
-/// Fails with the final counts of a query if nobody answered. Else prints them, unless the output is JSON.
+/// Fails with the final counts of a query unless it has succeeded. Else prints them, unless the output is JSON.
 fn ended(end: &QueryCounts, json: bool) -> Result<(), Failure> {
-    let counts = format!("asked {}, acknowledged {}, answered {}", end.asked, end.acknowledged, end.answered);
+    check_replies(end)?;
     if end.answered == 0 {
-        let hint = match (end.no_handler, end.failed) {
-            (0, 0) => "to wait longer, use --timeout",
-            (_, 0) => "start the agents with --on-query NAME=CMD to register a handler for this query",
-            _ => "check the agents' logs to see why their handlers failed",
-        };
-        return Err(Failure::failed(format!("no answer: {counts}")).hint(hint));
+        return Err(Failure::failed(format!("no answer: {}", counts(end)))
+            .hint("start the agents with --on-query NAME=CMD to register a handler for this query"));
     }
     if !json {
-        output::note(&counts);
+        output::note(&counts(end));
     }
     Ok(())
+}
+
+/// Fails if a member has stayed silent, or a handler has failed.
+pub(super) fn check_replies(end: &QueryCounts) -> Result<(), Failure> {
+    if !end.silent.is_empty() {
+        let silent = printable(&end.silent.join(", "));
+        return Err(Failure::unacknowledged(format!("no response from {silent}: {}", counts(end)))
+            .hint("the handlers may have run there; to wait longer, use --timeout"));
+    }
+    if end.failed > 0 {
+        return Err(Failure::failed(format!("{} failed: {}", end.failed, counts(end)))
+            .hint("check the agents' logs to see why their handlers failed"));
+    }
+    Ok(())
+}
+
+fn counts(end: &QueryCounts) -> String {
+    format!("asked {}, acknowledged {}, answered {}", end.asked, end.acknowledged, end.answered)
 }
 
 /// Formats a message, with the sender's name before each line.
@@ -133,7 +150,7 @@ mod tests {
 
     #[test]
     fn a_query_without_an_answer_fails_with_its_counts() {
-        let end = QueryCounts { asked: 3, acknowledged: 1, answered: 0, failed: 0, no_handler: 1 };
+        let end = QueryCounts { asked: 3, acknowledged: 1, no_handler: 1, ..QueryCounts::default() };
         let failure = ended(&end, true).unwrap_err();
         assert_eq!(failure.message, "no answer: asked 3, acknowledged 1, answered 0");
         assert!(failure.hint.unwrap().contains("--on-query"));

@@ -38,12 +38,14 @@ bodies! {
         /// Deliver the message after earlier ordered messages of this agent, on every member.
         #[serde(default)]
         pub ordered: bool,
-        /// Respond once this fraction of the other members has the message with 95 % confidence, or after the timeout.
+        /// Respond once this fraction of the other members has the whole message, with 95 % confidence. Otherwise
+        /// the response is the error `unconfirmed`.
         #[cfg_attr(feature = "routes", schemars(range(min = 0, max = 1)))]
         pub wait_coverage: Option<f64>,
-        /// Maximum time to wait, in milliseconds. Only with `wait_coverage`.
+        /// Maximum time to wait, in milliseconds. Only with `wait_coverage`. By default, the wait ends after 10 s, unless
+        /// members are still downloading the payload.
         #[serde(default, deserialize_with = "whole")]
-        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 60_000), extend("default" = 10_000)))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 60_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -81,8 +83,8 @@ bodies! {
 
     /// Send a message to one member, and respond once it is delivered.
     ///
-    /// The message is retransmitted until the member acknowledges it, for at most direct.timeout. If it is not
-    /// delivered, the error gives the reason.
+    /// The message is retransmitted until the member acknowledges it, for at most direct.timeout. If it may have
+    /// arrived without an acknowledgement, the error is `unconfirmed`.
     pub struct SendMessage {
         /// Name or id of the member.
         pub to: String,
@@ -279,7 +281,7 @@ answers! {
         pub at_least: f64,
         pub have: usize,
         pub asked: usize,
-        /// Number of other live members.
+        /// Number of other live members. In a minority, it includes those that are down.
         pub members: usize,
     }
 
@@ -311,5 +313,7 @@ answers! {
         pub answered: usize,
         pub failed: usize,
         pub no_handler: usize,
+        /// Members that neither sent a final reply nor left the cluster. Their handlers may have run.
+        pub silent: Vec<String>,
     }
 }

@@ -14,7 +14,7 @@ use hyper::StatusCode;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::request::bytes;
 use crate::agent::api::http::stream::{self, Sender, Stream};
-use crate::agent::api::names::{member_named, name_of};
+use crate::agent::api::names::{member_named, name_of, names_of};
 use crate::agent::api::state::State;
 use crate::exit::Failure;
 use crate::profile::parse_tags;
@@ -75,8 +75,10 @@ async fn forward_replies(mut asked: Replies, handle: Handle<SocketAddr>, to: Sen
             Some(News::Reply { from, reply, .. }) => {
                 replied(handle.inspect(|node, _| name_of(&node.members(), from)), reply)
             }
-            Some(News::Ended { counts: Counts { asked, acknowledged, answered, failed, no_handler }, .. }) => {
-                QueryLine::End(QueryCounts { asked, acknowledged, answered, failed, no_handler })
+            Some(News::Ended { counts, silent, .. }) => {
+                let Counts { asked, acknowledged, answered, failed, no_handler } = counts;
+                let silent = handle.inspect(|node, _| names_of(&node.members(), &silent));
+                QueryLine::End(QueryCounts { asked, acknowledged, answered, failed, no_handler, silent })
             }
             _ => return,
         };
