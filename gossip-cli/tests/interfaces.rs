@@ -7,7 +7,7 @@ use std::net::UdpSocket;
 
 use gossip_conformance::child::child_command;
 use gossip_conformance::machine::{Need, lacks};
-use gossip_core::kv::{Expect, KvError, Scope, WriteOptions};
+use gossip_core::kv::{Expect, KvError, Quorum, Scope, WriteOptions};
 use gossip_mesh::{Bytes, ErrorKind, Mesh};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
@@ -41,6 +41,14 @@ const REQUESTS: &[Request] = &[
         cli: "set plain 1",
         python: Some("mesh.set('plain', 1) or True"),
         mcp: Some(["write_key", r#"{"key": "plain", "value": "1"}"#]),
+    },
+    Request {
+        name: "set on a majority",
+        rust: Some(|mesh| of_kv(mesh.handle().with(|node, now| node.kv_mut(now).check_await(Quorum::Majority)))),
+        http: ["PUT", "/v1/key", r#"{"key": "plain", "value": "1", "wait": "majority"}"#],
+        cli: "set plain 1 --wait majority",
+        python: Some("mesh.set('plain', 1, wait='majority') or True"),
+        mcp: None,
     },
     Request {
         name: "get known",
@@ -152,6 +160,7 @@ fn a_member_that_is_ready_answers_everything() {
 
     let expected = [
         ("set", "ok"),
+        ("set on a majority", "ok"),
         ("get known", "ok"),
         ("get missing", "not_found"),
         ("get missing locally", "not_found"),
@@ -177,6 +186,7 @@ fn a_new_member_without_a_contact_answers_only_what_it_knows() {
 
     let expected = [
         ("set", "ok"),
+        ("set on a majority", "incomplete"),
         ("get known", "ok"),
         ("get missing", "incomplete"),
         ("get missing locally", "not_found"),

@@ -85,6 +85,7 @@ mod topic_filters;
 mod trust;
 mod tune;
 mod typed_keys;
+mod unconfirmed;
 mod upgrade;
 mod watch;
 

@@ -7,7 +7,7 @@ use super::http::Client;
 use super::input::{Kind, argument_or_stdin, text_or_hex};
 use super::reply::Reply;
 use super::typed;
-use super::write::{change_key, set_key, written};
+use super::write::{change_key, send_write, set_key};
 use crate::args::{DeleteArgs, GetArgs, ListArgs, ResolveArgs, SetArgs, SiblingsArgs};
 use crate::exit::Failure;
 use crate::{digits, output};
@@ -17,10 +17,10 @@ pub(super) async fn set(client: &Client, args: SetArgs, json: bool) -> Result<()
     let mut write = SetKey { if_absent: args.if_absent, if_version: args.if_version, ..set_key(&args.key, &args.how) };
     if args.kind.is_none() && args.field.is_empty() {
         (write.value, write.value_hex) = text_or_hex(value);
-        return written(&client.call(&write).await?, json);
+        return send_write(client, &write, json).await;
     }
     let change = change_key(write, Some(typed::read(args.kind, value)?), &args.field);
-    written(&client.call(&change).await?, json)
+    send_write(client, &change, json).await
 }
 
 pub(super) async fn get(client: &Client, args: GetArgs, json: bool) -> Result<(), Failure> {
@@ -58,7 +58,7 @@ pub(super) async fn resolve(client: &Client, args: ResolveArgs, json: bool) -> R
     } else {
         write.pick = args.pick;
     }
-    written(&client.call(&write).await?, json)
+    send_write(client, &write, json).await
 }
 
 pub(super) async fn delete(client: &Client, args: DeleteArgs, json: bool) -> Result<(), Failure> {
@@ -67,10 +67,10 @@ pub(super) async fn delete(client: &Client, args: DeleteArgs, json: bool) -> Res
     let timeout_ms = wait_args.timeout.map(millis);
     if field.is_empty() {
         let delete = DeleteKey { key, own, if_version, wait, timeout_ms };
-        return written(&client.call(&delete).await?, json);
+        return send_write(client, &delete, json).await;
     }
     let write = SetKey { key, own, expires_ms: expires.map(millis), if_version, wait, timeout_ms, ..SetKey::default() };
-    written(&client.call(&change_key(write, None, &field)).await?, json)
+    send_write(client, &change_key(write, None, &field), json).await
 }
 
 pub(super) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<(), Failure> {

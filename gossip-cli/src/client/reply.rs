@@ -90,6 +90,16 @@ impl Client {
         Reply::read(self.exchange(request.encode()).await??)
     }
 
+    /// Like [`Self::call`], for a write or a message that may wait for other members. If only that wait has failed, the
+    /// answer comes with the failure.
+    pub(super) async fn call_with_wait<R: Request<Answer: Json>>(
+        &self,
+        request: &R,
+    ) -> Result<(Reply<R::Answer>, Result<(), Failure>), Failure> {
+        let (json, verdict) = self.exchange_with_wait(request.encode()).await?;
+        Ok((Reply::read(json)?, verdict))
+    }
+
     /// Like [`Self::call`]. The inner failure is the agent's refusal; the outer one means that no answer came.
     pub(super) async fn try_call<R: Request<Answer: Json>>(
         &self,

@@ -85,8 +85,7 @@ fn lines(health: &Health) -> Vec<String> {
             counters.used, counters.max
         ));
         lines.push(
-            "               if this lasts for over a minute, start or `force-leave` the members that are down"
-                .into(),
+            "               if this lasts for over a minute, start or `force-leave` the members that are down".into(),
         );
     }
     let Health { expired_bytes, max_expired_bytes, .. } = health;

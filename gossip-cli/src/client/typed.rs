@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::http::Client;
 use super::reply::text;
-use super::write::{acknowledged, change_key, set_key, written};
+use super::write::{change_key, print_acks, send_write, set_key};
 use crate::args::{ElementsArgs, IncrArgs, SetType};
 use crate::change::{Both, Bytes, Change, Edit};
 use crate::exit::Failure;
@@ -16,13 +16,15 @@ pub(super) async fn incr(
     IncrArgs { key, by, field, how }: IncrArgs,
     json: bool,
 ) -> Result<(), Failure> {
-    let answer = client.call(&change_key(set_key(&key, &how), Some(Change::Counter(by.into())), &field)).await?;
+    let change = change_key(set_key(&key, &how), Some(Change::Counter(by.into())), &field);
+    let (answer, verdict) = client.call_with_wait(&change).await?;
     let counter = field.iter().fold(answer.content.as_ref(), |map, name| match &map?.value {
         Some(Value::Fields(fields)) => fields.get(name),
         _ => None,
     });
-    answer.show(json, |_| output::line(&text(&counter.map(plain).unwrap_or_default())))?;
-    acknowledged(&answer, json)
+    let value = text(&counter.map(plain).unwrap_or_default());
+    answer.show(json, |written| output::line(&value).and_then(|()| print_acks(written)))?;
+    verdict
 }
 
 pub(super) async fn add(client: &Client, args: &ElementsArgs, json: bool) -> Result<(), Failure> {
@@ -40,7 +42,7 @@ fn elements(args: &ElementsArgs) -> Vec<Bytes> {
 async fn edit(client: &Client, args: &ElementsArgs, edit: Edit, json: bool) -> Result<(), Failure> {
     let of_set = if args.kind == "set" { Change::Set(edit) } else { Change::StrictSet(edit) };
     let change = change_key(set_key(&args.key, &args.how), Some(of_set), &args.field);
-    written(&client.call(&change).await?, json)
+    send_write(client, &change, json).await
 }
 
 /// Converts the argument of `set` to a change: to text or bytes, or to a value of the given type.

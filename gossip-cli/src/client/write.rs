@@ -1,8 +1,8 @@
 //! Requests that write a key, and their answers.
 
-use gossip_api::current::{Acks, ChangeKey, SetKey, Written, millis};
+use gossip_api::current::{Acks, ChangeKey, Request, SetKey, Written, millis};
 
-use super::reply::Reply;
+use super::http::Client;
 use crate::args::HowArgs;
 use crate::change::Change;
 use crate::exit::Failure;
@@ -21,27 +21,24 @@ pub(super) fn change_key(write: SetKey, change: Option<Change>, field: &[String]
     ChangeKey { key, change, own, expires_ms, if_absent, if_version, wait, timeout_ms }
 }
 
-/// Prints the version of a write, and its acknowledgements if the command waited for them.
-pub(super) fn written(answer: &Reply<Written>, json: bool) -> Result<(), Failure> {
-    answer.show(json, |written| output::line(&written.version))?;
-    acknowledged(answer, json)
+/// Makes a write, and prints its version, and its acknowledgements if the command waited for them.
+pub(super) async fn send_write(
+    client: &Client,
+    request: &impl Request<Answer = Written>,
+    json: bool,
+) -> Result<(), Failure> {
+    let (answer, verdict) = client.call_with_wait(request).await?;
+    answer.show(json, |written| output::line(&written.version).and_then(|()| print_acks(written)))?;
+    verdict
 }
 
-/// Prints the acknowledgements of a write, if the command waited for them. Fails if there are too few.
-pub(super) fn acknowledged(answer: &Written, json: bool) -> Result<(), Failure> {
-    let Some(Acks { enough, have, missing }) = &answer.acks else { return Ok(()) };
+pub(super) fn print_acks(written: &Written) -> Result<(), Failure> {
+    let Some(Acks { have, missing, .. }) = &written.acks else { return Ok(()) };
     let (some, all) = (have.len(), have.len() + missing.len());
     for (label, names) in [(format!("acknowledged by {some} of {all}:"), have), ("missing:".into(), missing)] {
-        if !json && !names.is_empty() {
+        if !names.is_empty() {
             output::line(&output::printable(&format!("{label} {}", names.join(" "))))?;
         }
     }
-    if *enough {
-        return Ok(());
-    }
-    let missing = output::printable(&missing.join(", "));
-    Err(Failure::unacknowledged(format!(
-        "written, but only {some} of {all} other members acknowledged it in time; missing: {missing}"
-    ))
-    .hint("the write is not rolled back and continues to replicate; run `gossip members` to see who is alive"))
+    Ok(())
 }

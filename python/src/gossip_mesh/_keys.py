@@ -9,7 +9,7 @@ from ._feed import Feed
 from ._http import log
 from ._session import Session, batches
 from ._values import Json, Kind, decode, encode, from_field, millis, to_field
-from .errors import Incomplete, NotFound, Unconfirmed
+from .errors import Incomplete, NotFound
 
 # The pause before a watch asks an agent that has not joined for its keys again.
 _RETRY_SECONDS = 0.25
@@ -51,13 +51,13 @@ class Keys(Session):
     ) -> None:
         """Writes a key. With `wait`, raises `Unconfirmed` unless that many peers acknowledge it within 10 s.
 
+        If too few members are alive for `wait`, raises `Error` and writes nothing.
+
         `expires` is a TTL in seconds. With `"run"`, an own key lasts as long as the agent's process.
         """
         expires_ms = "run" if expires == "run" else millis(expires)
         fields = to_field("value", encode(value)) | {"expires_ms": expires_ms, "wait": str(wait) if wait else None}
-        written = await self.api.call("PUT /v1/key", key=key, own=own, **fields)
-        if wait and not written["acks"]["enough"]:
-            raise Unconfirmed(f"{key!r} is written, but not confirmed by {', '.join(written['acks']['missing'])}")
+        await self.api.call("PUT /v1/key", key=key, own=own, **fields)
 
     async def update(self, values: Mapping[str, object]) -> None:
         """Writes multiple keys in batches."""

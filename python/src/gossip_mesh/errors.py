@@ -1,7 +1,7 @@
 """The exceptions of this package. All derive from `Error`."""
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from typing import Any
 
@@ -11,6 +11,9 @@ class Error(Exception):
 
     kind: str | None = None
     """The agent's name for the kind of the error, such as `task_not_safe`. None if no agent has named one."""
+
+    answers: Sequence[Any] = ()
+    """The responses that have arrived, if the error comes from `query`."""
 
     def __init__(self, message: str = "", hint: str | None = None) -> None:
         super().__init__(message)
@@ -37,7 +40,7 @@ class Busy(Error):
 
 
 class Unconfirmed(Error):
-    """The cluster did not respond in time. The operation may still take effect."""
+    """The outcome is unknown: the operation may have taken effect, or may still do so."""
 
 
 class Incomplete(Error):

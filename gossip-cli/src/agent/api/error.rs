@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::net::SocketAddr;
 
-use gossip_api::current::Invalid;
+use gossip_api::current::{Invalid, Json};
 use gossip_core::broadcast::BroadcastError;
 use gossip_core::kv::KvError;
 use gossip_handle::Handle;
@@ -17,19 +17,25 @@ use crate::exit::{Code, Failure, Kind};
 pub(crate) struct ApiError {
     pub(super) status: StatusCode,
     failure: Failure,
+    /// The answer to a request that has taken effect, but whose wait has failed.
+    answer: Option<Box<Value>>,
 }
 
 impl ApiError {
+    fn new(status: StatusCode, failure: Failure) -> Self {
+        Self { status, failure, answer: None }
+    }
+
     pub(super) fn failed(message: impl Display) -> Self {
-        Self { status: StatusCode::CONFLICT, failure: Failure::failed(message) }
+        Self::new(StatusCode::CONFLICT, Failure::failed(message))
     }
 
     pub(super) fn input(message: impl Display) -> Self {
-        Self { status: StatusCode::BAD_REQUEST, failure: Failure::input(message) }
+        Self::new(StatusCode::BAD_REQUEST, Failure::input(message))
     }
 
     pub(super) fn not_found(message: impl Display) -> Self {
-        Self { status: StatusCode::NOT_FOUND, failure: Failure::failed(message) }
+        Self::new(StatusCode::NOT_FOUND, Failure::failed(message))
     }
 
     pub(super) fn is_incomplete(&self) -> bool {
@@ -38,6 +44,11 @@ impl ApiError {
 
     pub(super) fn with_status(self, status: StatusCode) -> Self {
         Self { status, ..self }
+    }
+
+    /// Adds the fields of the usual answer to the body.
+    pub(super) fn with_answer(self, answer: &impl Json) -> Self {
+        Self { answer: Some(Box::new(answer.to_json())), ..self }
     }
 
     pub(super) fn hint(self, hint: impl Display) -> Self {
@@ -55,7 +66,11 @@ impl ApiError {
     }
 
     pub(super) fn body(&self) -> Value {
-        self.failure.clone().of_kind(self.kind()).to_json()
+        let mut body = self.failure.clone().of_kind(self.kind()).to_json();
+        for (name, value) in self.answer.iter().filter_map(|answer| answer.as_object()).flatten() {
+            body[name] = value.clone();
+        }
+        body
     }
 
     fn kind(&self) -> Kind {
@@ -76,7 +91,7 @@ impl From<Failure> for ApiError {
             Code::Incomplete => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::CONFLICT,
         };
-        Self { status, failure }
+        Self::new(status, failure)
     }
 }
 
@@ -98,7 +113,7 @@ const AFTER_RESTART: &str = "nothing was changed: try another member, or try aga
 
 fn leaving(message: impl Display) -> ApiError {
     let failure = Failure::failed(message).hint(AFTER_RESTART).of_kind(Kind::Leaving);
-    ApiError { status: StatusCode::CONFLICT, failure }
+    ApiError::new(StatusCode::CONFLICT, failure)
 }
 
 /// The error for a request that is too long, if the limit for values is the reason.
@@ -145,7 +160,8 @@ pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
              counters are the cause",
         ),
         KvError::TooFewMembers { .. } => ApiError::failed(format!("nothing was written: {message}")).hint(
-            "`gossip members` shows which members are alive; --wait all and --wait majority count only live members",
+            "--wait all and --wait majority need a live majority of the cluster; `gossip members` shows who is down; \
+             restart those members, remove them with `gossip force-leave`, or use --wait N",
         ),
         KvError::TooManyAwaited { .. } => ApiError::failed(format!("nothing was written: {message}")).hint(
             "try again once pending writes have been acknowledged, or raise kv.max_awaited in the agent's \

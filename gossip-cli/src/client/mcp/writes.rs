@@ -24,9 +24,10 @@ impl Mesh {
             return Err(Failure::input("nothing was changed: `if_absent` and `expires_seconds` need a `value`")
                 .hint("to delete the key, omit these arguments"));
         }
-        let written = match self.request_write(&args, Some("all")).await {
+        let is_ready = self.request(&GetReadiness).await.is_ok();
+        let written = match self.request_write(&args, is_ready.then_some("all")).await {
             // Nothing was written. The model has not asked for a quorum, so it must not need one.
-            Err(failure) if matches!(failure.kind, Kind::Failed | Kind::Incomplete) => {
+            Err(failure) if is_ready && matches!(failure.kind, Kind::Failed | Kind::Incomplete) => {
                 self.request_write(&args, None).await?
             }
             outcome => outcome?,
@@ -40,8 +41,8 @@ impl Mesh {
                 acks.have.len(),
                 acks.missing.len()
             ),
-            None => "Warning: this member cannot reach a majority of its cluster, so the change was not confirmed. \
-                     Others may have written a different value."
+            None => "Warning: this member is not ready or cannot reach a majority of its cluster, so nobody has \
+                     confirmed the change. Others may have written a different value."
                 .into(),
         };
         let is_conditional = args.if_absent || args.if_version.is_some();
@@ -49,13 +50,15 @@ impl Mesh {
         Ok((format!("{did} the key. {spread}{warning}"), written.json))
     }
 
+    /// A write whose acknowledgements are late is a success here.
     async fn request_write(&self, args: &WriteKey, wait: Option<&str>) -> Result<Reply<Written>, Failure> {
         let key = args.key.clone();
         let if_version = args.if_version.clone();
         let timeout_ms = wait.map(|_| SPREADING_MS);
         let wait = wait.map(String::from);
+        let client = self.client()?;
         if args.value.is_none() {
-            return self.request(&DeleteKey { key, own: false, if_version, wait, timeout_ms }).await;
+            return Ok(client.call_with_wait(&DeleteKey { key, own: false, if_version, wait, timeout_ms }).await?.0);
         }
         let request = SetKey {
             key,
@@ -67,7 +70,7 @@ impl Mesh {
             timeout_ms,
             ..SetKey::default()
         };
-        self.request(&request).await
+        Ok(client.call_with_wait(&request).await?.0)
     }
 
     pub(super) async fn broadcast(&self, args: Publish) -> Outcome {

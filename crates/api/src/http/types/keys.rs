@@ -29,8 +29,8 @@ parameters! {
         /// Delete only if this version is the key's only last write, as far as this agent sees it. Otherwise status 412.
         pub if_version: Option<String>,
         /// Members that must acknowledge the write before the agent responds: a number of other members, all live
-        /// members, or a majority of the live members including this one. The response shows whether this was achieved
-        /// before the timeout.
+        /// members, or a majority of the cluster including this one. Nothing is written if too few are alive. After
+        /// the timeout, the response is the error `unconfirmed`.
         #[cfg_attr(feature = "routes", schemars(regex(pattern = QUORUM)))]
         pub wait: Option<String>,
         /// Maximum time to wait, in milliseconds. Only with `wait`.
@@ -111,8 +111,8 @@ bodies! {
         /// Write only if this version is the key's only last write, as far as this agent sees it. Otherwise status 412.
         pub if_version: Option<String>,
         /// Members that must acknowledge the write before the agent responds: a number of other members, all live
-        /// members, or a majority of the live members including this one. The response shows whether this was achieved
-        /// before the timeout.
+        /// members, or a majority of the cluster including this one. Nothing is written if too few are alive. After
+        /// the timeout, the response is the error `unconfirmed`.
         #[cfg_attr(feature = "routes", schemars(regex(pattern = QUORUM)))]
         pub wait: Option<String>,
         /// Maximum time to wait, in milliseconds. Only with `wait`.
@@ -139,8 +139,8 @@ bodies! {
         /// Write only if this version is the key's only last write, as far as this agent sees it. Otherwise status 412.
         pub if_version: Option<String>,
         /// Members that must acknowledge the write before the agent responds: a number of other members, all live
-        /// members, or a majority of the live members including this one. The response shows whether this was achieved
-        /// before the timeout.
+        /// members, or a majority of the cluster including this one. Nothing is written if too few are alive. After
+        /// the timeout, the response is the error `unconfirmed`.
         #[cfg_attr(feature = "routes", schemars(regex(pattern = QUORUM)))]
         pub wait: Option<String>,
         /// Maximum time to wait, in milliseconds. Only with `wait`.

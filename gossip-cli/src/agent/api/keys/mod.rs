@@ -9,6 +9,6 @@ mod selection;
 pub(super) mod shared_lines;
 mod terms;
 pub(super) mod typed;
-mod wait;
+pub(super) mod wait;
 pub(super) mod watch;
 mod writes;

@@ -12,6 +12,7 @@ use super::writes::Written;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::names::names_of;
 use crate::agent::api::state::State;
+use crate::exit::Failure;
 
 /// Default and maximum time to wait, in milliseconds.
 const TIMEOUT_MS: u64 = 10_000;
@@ -53,6 +54,20 @@ impl Wait {
             state.handle.inspect(|node, _| [have, missing].map(|ids| names_of(&node.members(), &ids)));
         Acks { enough, have, missing }
     }
+}
+
+/// Turns the answer to a write into an error if too few members have acknowledged it.
+pub(crate) fn confirmed(written: api::Written) -> Result<api::Written, ApiError> {
+    let Some(Acks { enough: false, have, missing }) = &written.acks else { return Ok(written) };
+    let shortfall = if missing.is_empty() {
+        "too few members with a store are alive to acknowledge it".into()
+    } else {
+        let asked = have.len() + missing.len();
+        format!("only {} of {asked} other members acknowledged it in time; missing: {}", have.len(), missing.join(", "))
+    };
+    let failure = Failure::unacknowledged(format!("written, but {shortfall}"))
+        .hint("the write is not rolled back and continues to replicate; run `gossip members` to see who is alive");
+    Err(ApiError::from(failure).with_answer(&written))
 }
 
 fn quorum(text: &str) -> Result<Quorum, ApiError> {

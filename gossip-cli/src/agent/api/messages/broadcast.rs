@@ -13,6 +13,7 @@ use crate::agent::api::http::budget::Reservation;
 use crate::agent::api::http::request::bytes;
 use crate::agent::api::state::State;
 use crate::agent::line::message_id;
+use crate::exit::Failure;
 
 /// Default time to wait for room, in milliseconds.
 const TIMEOUT_MS: u64 = 10_000;
@@ -133,7 +134,23 @@ pub(crate) async fn publish(
             members: coverage.members,
         });
     }
-    Ok(answer)
+    match &answer.coverage {
+        Some(coverage) if !coverage.reached => Err(ApiError::from(not_covered(coverage)).with_answer(&answer)),
+        _ => Ok(answer),
+    }
+}
+
+fn not_covered(coverage: &Coverage) -> Failure {
+    let Coverage { have, asked, at_least, .. } = coverage;
+    Failure::unacknowledged(format!(
+        "published, but the requested coverage was not confirmed: {have} of {asked} members sampled have the message, \
+         which confirms {:.1} %",
+        100.0 * at_least
+    ))
+    .hint(
+        "it goes on propagating in the background; run `gossip members` to see who is alive; members that are down \
+         count while this agent is in a minority; with more than 1024 members, coverage above 0.996 cannot be confirmed",
+    )
 }
 
 fn payloads(texts: Option<Vec<String>>, digits: Option<Vec<String>>) -> Result<Vec<Bytes>, ApiError> {
