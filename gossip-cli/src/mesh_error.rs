@@ -13,6 +13,8 @@ pub(crate) fn failure(error: Error) -> Failure {
         ErrorKind::Incomplete => Failure::incomplete(error.message),
         ErrorKind::Namesake => Failure::namesake(error.message),
         ErrorKind::NotFound => Failure::failed(error.message).of_kind(Kind::NotFound),
+        ErrorKind::Stopped => Failure::failed(error.message).of_kind(Kind::Stopped),
+        ErrorKind::AddressInUse => Failure::failed(error.message).of_kind(Kind::AddressInUse),
         _ => Failure::failed(error.message),
     };
     let failure = if error.cause == Some(Cause::OwnAddress) { failure.of_kind(Kind::OwnAddress) } else { failure };
@@ -58,7 +60,7 @@ mod tests {
     #[test]
     fn a_call_whose_outcome_is_lost_is_unconfirmed() {
         let mut error = Error::new(ErrorKind::Stopped, "stopped");
-        assert_eq!(failure(error.clone()).code, Code::Failed);
+        assert_eq!(failure(error.clone()), Failure::failed("stopped").of_kind(Kind::Stopped));
 
         error.cause = Some(Cause::Unconfirmed);
         let failure = failure(error);

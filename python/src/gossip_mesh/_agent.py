@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import errno
 import json
 import logging
 import os
@@ -87,7 +86,7 @@ def default_socket() -> str:
 
 def has_lost_its_port(error: Error, options: dict[str, str]) -> bool:
     """Whether the user's options ask for any free port, and another process has taken the chosen one."""
-    return options.get("bind", "").endswith(":0") and f"(os error {errno.EADDRINUSE})" in str(error)
+    return options.get("bind", "").endswith(":0") and error.kind == "address_in_use"
 
 
 class Agent:
