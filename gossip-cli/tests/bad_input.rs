@@ -66,7 +66,6 @@ fn an_unspecified_address_needs_to_know_what_to_advertise() {
     site.agent_that_fails("a", &["--bind", "0.0.0.0:0"]).refused(2, &["0.0.0.0", "--advertise"]);
     let agent = site.start("b", &["--bind", "0.0.0.0:0", "--advertise", "127.0.0.1"]);
     assert!(agent.addr().starts_with("127.0.0.1:") && !agent.addr().ends_with(":0"), "{}", agent.addr());
-    assert!(agent.log().contains("not sealed"), "{}", agent.log());
     let other = site.start("c", &["--bind", "0.0.0.0:0", "--join", agent.addr()]);
     assert!(other.addr().starts_with("127.0.0.1:"), "{}", other.addr());
 }

@@ -33,7 +33,7 @@ fn a_partial_snapshot_says_so_and_replaces_a_file_only_by_force() {
         small.run(&["snapshot", "save", target]).refused(1, &["nothing was saved", "--force"]);
     }
     assert_eq!(fs::read(&backup).unwrap(), before);
-    assert_eq!(small.http_get("/v1/snapshot?other=1").status, 409);
+    assert_eq!(small.http_get("/v1/snapshot").status, 409);
 
     assert!(small.run(&["snapshot", "save", &site.arg("new")]).ok().stderr.contains("partial"));
     small.run(&["snapshot", "save", &backup, "--force"]).ok();

@@ -41,8 +41,8 @@ async fn goes_away_and_comes_back() {
     ip("link set lo up");
     ip("addr add 10.9.0.1/32 dev lo");
     ip("addr add 10.9.0.2/32 dev lo");
-    let stays = bind("10.9.0.1:0".parse().unwrap(), fast_detection("stays", 1)).await.unwrap();
-    let goes = bind("10.9.0.2:0".parse().unwrap(), fast_detection("goes", 1)).await.unwrap();
+    let stays = bind("10.9.0.1:0".parse().unwrap(), fast_detection("stays", 1).insecure()).await.unwrap();
+    let goes = bind("10.9.0.2:0".parse().unwrap(), fast_detection("goes", 1).insecure()).await.unwrap();
     join(&goes, &stays).await;
     until(stays.handle(), "both are there", |cluster| live(cluster) == 2).await;
 
