@@ -4,7 +4,7 @@
 
 use core::time::Duration;
 
-use gossip_core::broadcast::{BroadcastError, Coverage, Delivery, MessageId, Survey};
+use gossip_core::broadcast::{BroadcastError, Coverage, Delivery, MessageId, SendOptions, Survey};
 use gossip_core::wire::{section_sizes, tag};
 use gossip_core::{Config, Event, Identity, Instant, Node};
 
@@ -238,6 +238,25 @@ fn a_member_that_joins_during_a_survey_does_not_count() {
     cluster.paused.clear();
     cluster.run(2);
     assert_eq!(ended(&cluster, id), Some(Coverage { have: 2, asked: 2, members: 2 }));
+}
+
+#[test]
+fn a_message_that_expires_is_covered_only_where_it_arrived_in_time() {
+    for (is_cut, have) in [(false, 1), (true, 0)] {
+        let mut cluster = linked(2);
+        if is_cut {
+            cluster.cut = |_, _| true;
+        }
+        let options = SendOptions::default().expires(Duration::from_millis(500));
+        let id = cluster.with(1, |node, now| node.broadcasts_mut(now).send_with(options, b"t", b"x")).unwrap();
+        survey(&mut cluster, id, Survey::until(1.0));
+        cluster.run(1);
+
+        cluster.cut = |_, _| false;
+        cluster.until(20, "the survey has ended", |cluster| ended(cluster, id).is_some());
+        assert_eq!(ended(&cluster, id).map(|coverage| coverage.have), Some(have));
+        assert_eq!(has_received(&cluster, 2), !is_cut);
+    }
 }
 
 /// Publishes a payload that is sent in parts, and starts a survey of it.

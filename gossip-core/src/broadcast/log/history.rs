@@ -282,6 +282,12 @@ impl History {
         }
     }
 
+    /// Whether a message has expired or been replaced or cancelled.
+    pub(crate) fn is_withdrawn(&self, id: MessageId) -> bool {
+        let entry = self.find(id).and_then(|index| self.entry(index));
+        entry.is_some_and(|entry| matches!(entry.held, StoredMessage::Withdrawn { back: 0, .. }))
+    }
+
     /// Whether any stored message arrived without its content because of topic filtering.
     pub(crate) fn has_omitted(&self) -> bool {
         self.omitted > 0

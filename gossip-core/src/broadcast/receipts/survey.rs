@@ -185,7 +185,12 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn advance_surveys(&mut self, cx: &mut Cx<'_, P>) {
         let now = cx.now;
         for survey in self.receipts.surveys.0.iter_mut().filter(|survey| !survey.done && survey.next <= now) {
-            survey.evaluate(cx);
+            // A withdrawn message spreads without its content, so later receipts would confirm only its id.
+            if self.log.history.is_withdrawn(survey.id) {
+                survey.done = true;
+            } else {
+                survey.evaluate(cx);
+            }
             if survey.done {
                 cx.events.push(Event::Coverage(survey.id, survey.coverage));
                 continue;
