@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use gossip_core::broadcast::Survey;
 use gossip_core::kv::{Expect, KvError, Scope, Version, WriteOptions};
 use gossip_handle::JoinFailure;
+use gossip_mesh::queries::Query;
 use gossip_mesh::testing::Network;
 use gossip_mesh::{Bytes, ErrorKind, Mesh, Result};
 use tokio::time::timeout;
@@ -56,6 +58,36 @@ fn a_new_member_returns_only_what_it_has_until_it_has_joined() {
         net.sleep(60 * S).await;
         assert_eq!(keys.get("note")?, None, "a partition does not make the keys incomplete");
         set_if(&b, "new", Expect::Absent, None)?;
+        Ok(())
+    });
+}
+
+#[test]
+fn new_members_that_have_only_met_each_other_do_not_answer_for_the_cluster() {
+    Network::check(1, async |net| {
+        let _a = start_cluster(&net).await?;
+        net.partition(&["a"]);
+        let b = net.member("b").start().await?;
+        let _c = net.member("c").start().await?;
+        net.sleep(30 * S).await;
+        assert_eq!(b.handle().inspect(|node, _| node.members().live()), 2);
+
+        let coverage = async || {
+            let id = b.handle().with(|node, now| node.broadcasts_mut(now).send(b"t", b"x")).unwrap();
+            b.handle().with(|node, now| node.broadcasts_mut(now).survey(id, Survey::until(1.0))).unwrap();
+            net.sleep(15 * S).await;
+            b.handle().inspect(|node, _| node.broadcasts().delivery(id).unwrap().coverage.unwrap())
+        };
+        assert!(coverage().await.estimate() < 0.5);
+        assert!(is_incomplete(b.query(Query::new("load", ""))));
+        assert!(is_incomplete(b.committee().get_within("leader", 10 * S).await));
+
+        net.heal();
+        b.ready().await?;
+        net.sleep(30 * S).await;
+        let joined = coverage().await;
+        assert_eq!((joined.have, joined.members), (2, 2));
+        assert_eq!(b.query(Query::new("load", ""))?.asked(), 3);
         Ok(())
     });
 }
