@@ -84,8 +84,8 @@ A message can be any bytes. Subscribers see bytes that are not UTF-8 text as hex
 
 With --wait-coverage, the agent polls a random sample of members, large enough to confirm the requested coverage with
 95 % confidence. With up to 1024 members, all are polled; in larger clusters, coverage above 0.996 cannot be confirmed.
-A large payload counts as received once its announcement arrives. After --timeout, the command exits with code 4, but
-the message continues to propagate.
+A member counts once it has the whole payload. After --timeout, the command exits with code 4, but the message continues
+to propagate.
 
 If the send queue is full, nothing is published and the exit code is 6. With --each-line, the command waits for space
 instead, and prints the message count when it finishes. An ordered message must fit in one datagram. Other messages can

@@ -9,7 +9,7 @@ use super::http::Client;
 use super::reply::text;
 use crate::args::is_enabled;
 use crate::config::{self, Change, File};
-use crate::exit::{Code, Failure, Kind};
+use crate::exit::{Code, Failure};
 use crate::mesh_error::parse_address;
 use crate::{agent, output, socket};
 
@@ -17,15 +17,11 @@ use crate::{agent, output, socket};
 pub(crate) async fn check(file: PathBuf, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
     let mut wanted = config::load(&file)?;
     let socket = socket::find(socket)?;
-    let client = Client::new(socket.clone());
+    // The file is typically checked before the agent is restarted for an upgrade.
+    let client = Client::new(socket.clone()).for_upgrade();
     let running = match client.call(&GetConfig).await {
         Ok(answer) => Some(answer.typed),
         Err(failure) if failure.code == Code::NoAgent => None,
-        // The file is typically checked before the agent is restarted for an upgrade.
-        Err(failure) if failure.kind == Kind::OldAgent => {
-            output::warn(&failure.message);
-            None
-        }
         Err(failure) => return Err(failure),
     };
     let fixed = running.as_ref().map_or(&[][..], |running| &running.command_line);
