@@ -380,7 +380,11 @@ impl Agent {
 
     /// Returns the row of a member in this agent's table, whatever its status.
     pub(crate) fn sees(&self, name: &str) -> Option<Value> {
-        let answer = self.get(&format!("/v1/members?all=true&name={name}"));
+        let target = format!("/v1/members?all=true&name={name}");
+        let response = Client::new(self.socket.as_ref()).and_then(|mut client| client.send("GET", &target, ""));
+        let (status, answer) = response.expect("the agent responds");
+        // An agent that is still joining reports that it does not know, instead of an empty list.
+        assert!(status == 200 || answer["error"]["code"] == "incomplete", "{answer}");
         answer["members"].as_array().and_then(|members| members.first().cloned())
     }
 

@@ -13,7 +13,7 @@ use crate::network::{DELAY, Network, identity};
 /// Writes the fields of one kind of message.
 type Generator = fn(&mut Lie<'_, '_>);
 
-/// The generators, indexed by message kind.
+/// The generators, indexed by message kind. Kind 16 is unassigned, so its generator tests an unknown kind.
 const GENERATORS: [Generator; 18] = [
     offer, take, give, copies, reports, id, check, refuse, flag, id, byte, blob, begin, reply, piece, part, id, claims,
 ];
@@ -320,6 +320,6 @@ mod tests {
         let section = page.split("Each direct message to port 3").nth(1).unwrap();
         let table = section.split("\n\n").find(|block| block.starts_with('|')).unwrap();
         let kinds = table.lines().filter_map(|row| row.split('|').nth(1)?.trim().parse::<usize>().ok());
-        assert!(kinds.eq(0..GENERATORS.len()));
+        assert!(kinds.eq((0..GENERATORS.len()).filter(|&kind| kind != 16)));
     }
 }
