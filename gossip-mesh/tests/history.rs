@@ -1,7 +1,8 @@
 //! Messages from before a member has joined.
 
+use gossip_handle::EventFilter;
 use gossip_mesh::testing::Network;
-use gossip_mesh::{Event, Mesh, Result, Subscription};
+use gossip_mesh::{Event, EventBatch, Mesh, Result, Subscription};
 
 use crate::S;
 
@@ -15,11 +16,15 @@ async fn publish_all(net: &Network, sender: &Mesh) -> Result<()> {
     Ok(())
 }
 
-async fn next_lengths(mut events: Subscription<Event>, count: usize) -> Vec<usize> {
+fn history_of(mesh: &Mesh) -> Subscription<EventBatch> {
+    mesh.event_batches(EventFilter::default(), true)
+}
+
+async fn next_lengths(mut events: Subscription<EventBatch>, count: usize) -> Vec<usize> {
     let mut lengths = Vec::new();
     while lengths.len() < count {
-        if let Event::Message(message) = events.next().await.unwrap() {
-            lengths.push(message.payload.len());
+        if let EventBatch::Messages { messages, .. } = events.next().await.unwrap() {
+            lengths.extend(messages.iter().map(|message| message.payload().len()));
         }
     }
     lengths
@@ -35,7 +40,7 @@ fn a_new_member_fetches_old_payloads_only_for_readers_of_the_history() {
         assert_eq!(c.handle().inspect(|node, _| node.stats().bulk_parts), 0);
 
         let asked_at = net.elapsed();
-        for reader in [c.events_with_history(), c.events_with_history()] {
+        for reader in [history_of(&c), history_of(&c)] {
             assert_eq!(next_lengths(reader, 3).await, LENGTHS);
         }
         assert!(net.elapsed() < asked_at + 3 * S);
@@ -57,7 +62,7 @@ fn a_large_payload_outlasts_the_members_that_received_it() {
                 net.sleep(10 * S).await;
                 member.leave().await;
             }
-            assert_eq!(next_lengths(c.events_with_history(), 3).await, LENGTHS);
+            assert_eq!(next_lengths(history_of(&c), 3).await, LENGTHS);
             Ok(())
         });
     }
@@ -118,9 +123,9 @@ fn a_large_payload_outlasts_a_rolling_restart_that_begins_with_its_sender() {
             new.push(net.member(member.name()).start().await?);
             net.sleep(10 * S).await;
         }
-        assert_eq!(next_lengths(new[2].events_with_history(), 3).await, LENGTHS);
+        assert_eq!(next_lengths(history_of(&new[2]), 3).await, LENGTHS);
 
-        let of_sender = new[0].events_with_history();
+        let of_sender = history_of(&new[0]);
         new[1].topic("t").publish(vec![7; 3]).await?;
         assert_eq!(next_lengths(of_sender, 1).await, [3]);
         Ok(())

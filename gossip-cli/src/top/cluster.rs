@@ -74,7 +74,7 @@ impl Cluster {
         let request = ListMembers { all: true, ..ListMembers::default() };
         let members = client.call(&request).await?.typed.members;
         let cluster = Self::new(info, status, &members, &client.call(&GetRtt::default()).await?.members);
-        // An agent of the first release has no tasks and no committee.
+        // The members are still worth showing if tasks or the committee cannot be listed.
         Ok(Self { work: Work::look(client).await.unwrap_or_default(), ..cluster })
     }
 
