@@ -56,10 +56,10 @@ fn missing_key(contact: &str, needs_storage: bool) -> Failure {
          and run tasks",
     )
     .hint(format!(
-        "run `gossip invite --new {contact} > cluster.invite` once for the whole cluster, or `gossip invite > \
-         cluster.invite` on a member if it already runs with a key. Copy that file to each machine, and add \
-         `--invite-file cluster.invite{storage}` to each agent. To run without encryption on a trusted network, add \
-         `--insecure{storage}` (or set GOSSIP_INSECURE=1)"
+        "if the cluster already exists, pass its invite with --invite-file; `gossip invite` prints one on a member. \
+         For a new cluster, run `gossip invite --new {contact} > cluster.invite` once, copy that file to each \
+         machine, and add `--invite-file cluster.invite{storage}` to each agent. To run without encryption on a \
+         trusted network, add `--insecure{storage}` (or set GOSSIP_INSECURE=1)"
     ))
 }
 
