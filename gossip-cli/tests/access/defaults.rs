@@ -156,6 +156,16 @@ fn a_port_that_a_reload_opens_has_a_token() {
 }
 
 #[test]
+fn the_generated_key_is_not_exported_to_a_network() {
+    let site = Site::new();
+    let agent = start(&site, "a", &[]);
+    agent.run(&["invite", "192.0.2.1"]).refused(2, &["invite --new 192.0.2.1"]);
+
+    let invite = site.file("b.invite", agent.run(&["invite", agent.addr()]).ok().stdout);
+    start(&site, "b", &["--invite-file", &invite]).wait_for_alive(&["a", "b"]);
+}
+
+#[test]
 fn config_check_names_the_choices_that_a_network_address_needs() {
     let site = Site::new();
     let missing = |bind: &str, unset: &[&str]| {

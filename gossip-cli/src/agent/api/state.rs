@@ -43,6 +43,8 @@ pub(in crate::agent) struct State {
     pub(super) me: NodeId,
     pub(super) bound: SocketAddr,
     pub(in crate::agent) data_dir: Option<PathBuf>,
+    /// Whether the agent encrypts with its user's generated key for loopback.
+    pub(super) uses_local_key: bool,
     pub(in crate::agent) mesh: Mesh,
     pub(super) started: Instant,
     /// Time of the start, counted from the Unix epoch.
@@ -82,6 +84,7 @@ impl State {
         mesh: &Mesh,
         socket: PathBuf,
         data_dir: Option<PathBuf>,
+        uses_local_key: bool,
         reload_requests: mpsc::Sender<ReloadRequest>,
     ) -> Result<Self, Failure> {
         Ok(Self {
@@ -94,6 +97,7 @@ impl State {
             name: mesh.name().into(),
             socket,
             data_dir,
+            uses_local_key,
             started: Instant::now(),
             started_unix: SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
             reloads: Reloads::default(),

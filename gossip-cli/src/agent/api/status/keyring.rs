@@ -51,6 +51,14 @@ fn absent_names(members: &Members<'_, SocketAddr>) -> Vec<String> {
 }
 
 pub(crate) fn invite(state: &State, contacts: Vec<String>) -> Result<Invite, ApiError> {
+    if let Some(contact) = contacts.iter().find(|contact| state.uses_local_key && !crate::invite::is_loopback(contact))
+    {
+        let message = format!(
+            "cannot invite others to {contact}: this agent's key is shared by all of its user's loopback agents"
+        );
+        return Err(ApiError::input(message)
+            .hint(format!("create a cluster with its own key: `gossip invite --new {contact}`")));
+    }
     let mut invite = state.mesh.invite().map_err(crate::mesh_error::failure)?;
     if !contacts.is_empty() {
         invite.contacts = contacts;
