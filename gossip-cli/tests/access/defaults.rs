@@ -166,6 +166,19 @@ fn the_generated_key_is_not_exported_to_a_network() {
 }
 
 #[test]
+fn a_directory_accepts_the_generated_key_only_if_it_was_used_with_it() {
+    let site = Site::new();
+    start(&site, "a", &[]).kill();
+    start(&site, "a", &["--keyring", &site.arg("home/.local/state/gossip/local.keyring")]).kill();
+    start(&site, "a", &[]).kill();
+
+    for ids in ["", "01020304\n"] {
+        site.file("a.gossip/encrypted", ids);
+        assert!(refusal(&mut agent_command(&site, "a", &[])).contains("encrypted cluster"), "{ids}");
+    }
+}
+
+#[test]
 fn config_check_names_the_choices_that_a_network_address_needs() {
     let site = Site::new();
     let missing = |bind: &str, unset: &[&str]| {

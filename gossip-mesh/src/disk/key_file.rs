@@ -78,9 +78,16 @@ impl StoredKeys {
         match (&wishes.secrets.invite, &wishes.secrets.keyring) {
             (Some(invite), _) => return self.keys.check_invite(invite, &self.access),
             (None, Some(Ok(keyring))) if !wishes.has_local_key => return self.keys.check_keyring(keyring),
+            (None, Some(Ok(keyring))) if self.has_ids() && self.keys.check_keyring(keyring).is_ok() => return Ok(()),
             _ => {}
         }
         self.keys.check_no_key()
+    }
+
+    /// Without ids every key matches, which is no evidence that the data was used with the generated one.
+    #[cfg(feature = "encryption")]
+    fn has_ids(&self) -> bool {
+        matches!(&self.keys, ClusterKeys::Keyring(ids) if !ids.is_empty())
     }
 }
 
