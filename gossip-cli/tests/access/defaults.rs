@@ -179,6 +179,21 @@ fn a_directory_accepts_the_generated_key_only_if_it_was_used_with_it() {
 }
 
 #[test]
+fn a_reload_does_not_remove_the_token_of_an_open_port() {
+    let site = Site::new();
+    let token = super::token_file(&site, "correct-horse-battery");
+    site.configure(&format!("agent.http = '127.0.0.1:0'\nagent.http_token_file = '{token}'\n"));
+    let agent = start(&site, "a", &["--insecure"]);
+
+    site.configure("agent.http = '127.0.0.1:0'\n");
+    agent.run(&["reload"]).refused(2, &["lose its token"]);
+    assert_eq!(agent.http_get("/v1/keys").status, 401);
+
+    site.configure("");
+    agent.run(&["reload"]).ok();
+}
+
+#[test]
 fn config_check_names_the_choices_that_a_network_address_needs() {
     let site = Site::new();
     let missing = |bind: &str, unset: &[&str]| {
