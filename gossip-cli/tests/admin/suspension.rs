@@ -103,3 +103,27 @@ fn reload_refuses_an_unrelated_keyring_even_after_a_forced_start() {
     reload("unsealed").refused(2, &["encrypted cluster"]);
     assert_eq!(reload(&second).ok().stdout, reload(&second).ok().stdout, "the refusals have changed nothing");
 }
+
+#[test]
+fn rotation_that_cannot_be_recorded_is_recorded_when_the_disk_recovers() {
+    let site = Site::new();
+    let [first, second] = ["first", "second"].map(|name| {
+        gossip(&["keygen", &site.arg(name)]).ok();
+        fs::read_to_string(site.path(name)).unwrap()
+    });
+    let options = ["--keyring", &site.arg("first"), "--data-dir", &site.arg("data")];
+    let agent = site.start("a", &options);
+
+    let obstacle = site.path("data/encrypted.new");
+    fs::create_dir(&obstacle).unwrap();
+    for keyring in [format!("{second}{first}"), second] {
+        fs::write(site.path("first"), keyring).unwrap();
+        agent.run(&["reload"]).ok();
+    }
+    wait_for_log(&agent, "cannot record the key ids");
+
+    fs::remove_dir(&obstacle).unwrap();
+    agent.set("k", "v");
+    agent.kill();
+    assert_eq!(site.start("a", &options).run(&["get", "k"]).ok().stdout, "v\n");
+}

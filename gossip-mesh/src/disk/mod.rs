@@ -7,6 +7,7 @@ mod files;
 mod key_file;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -44,6 +45,8 @@ pub(crate) struct Disk {
     pub(crate) backlog: Backlog,
     /// Set once a member with a data directory has started. Locked before the node.
     key_file: Mutex<Option<KeyFile>>,
+    /// Set while the key file is outdated, because a write has failed.
+    has_unsaved_keys: AtomicBool,
     /// Has a receiver for each [`Lent`].
     loans: watch::Sender<()>,
 }
@@ -70,6 +73,7 @@ impl Disk {
             writers: Mutex::default(),
             backlog: Backlog::default(),
             key_file: Mutex::default(),
+            has_unsaved_keys: AtomicBool::new(false),
             loans: watch::Sender::new(()),
         }
     }
@@ -130,7 +134,15 @@ impl<P: Address> Shared<P> {
     pub(crate) fn store_cluster_keys(&self) {
         let file = lock(&self.disk.key_file);
         if let (Some(file), Some(_directory_lock)) = (&*file, self.disk.files()) {
-            write_keys(file, &self.handle.inspect(|node, _| ClusterKeys::of(node)));
+            let is_saved = write_keys(file, &self.handle.inspect(|node, _| ClusterKeys::of(node)));
+            self.disk.has_unsaved_keys.store(!is_saved, Ordering::Relaxed);
+        }
+    }
+
+    /// Repeats [`Self::store_cluster_keys`] if it has failed.
+    pub(crate) fn retry_cluster_keys(&self) {
+        if self.disk.has_unsaved_keys.load(Ordering::Relaxed) {
+            self.store_cluster_keys();
         }
     }
 
@@ -149,9 +161,12 @@ impl<P: Address> Shared<P> {
     }
 }
 
-/// A failure is only logged, because a full disk must not prevent the rotation of a stolen key.
-fn write_keys(file: &KeyFile, keys: &ClusterKeys) {
-    if let Err(error) = file.write(keys) {
+/// Returns whether it succeeded. A failure is only logged, because a full disk must not prevent the rotation of a
+/// stolen key.
+fn write_keys(file: &KeyFile, keys: &ClusterKeys) -> bool {
+    let written = file.write(keys);
+    if let Err(error) = &written {
         warn!("cannot record the key ids in {}, so the next start may reject the key: {error}", file.folder.display());
     }
+    written.is_ok()
 }
