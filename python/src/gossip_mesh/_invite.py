@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import logging
 import os
 import re
 import socket
@@ -48,6 +49,10 @@ def _own_address(bound: str | None) -> str:
         with contextlib.suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
             probe.connect((_NOWHERE[family], 9))
             return str(probe.getsockname()[0])
+    logging.getLogger("gossip_mesh").warning(
+        "this machine has no default route, so other machines cannot join the new cluster; "
+        "to let them, pass this machine's address as bind="
+    )
     return "127.0.0.1"
 
 
