@@ -110,6 +110,10 @@ class AgentTest(Case):
         with mock.patch.dict(os.environ, GOSSIP_INVITE=""), self.assertRaisesRegex(InvalidInput, "set but empty"):
             Mesh.join(bind=LOOPBACK)
 
+    async def test_an_empty_data_dir_is_refused_before_an_invite_is_stored(self) -> None:
+        with self.assertRaisesRegex(InvalidInput, "data_dir is empty"):
+            Mesh.join(bind=LOOPBACK, data_dir="")
+
     async def test_a_directory_that_has_joined_a_cluster_founds_another_only_by_force(self) -> None:
         await self.member("a")
         folder = self.folder / "b"

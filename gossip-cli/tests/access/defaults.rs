@@ -159,7 +159,7 @@ fn a_port_that_a_reload_opens_has_a_token() {
 fn the_generated_key_is_not_exported_to_a_network() {
     let site = Site::new();
     let agent = start(&site, "a", &[]);
-    agent.run(&["invite", "192.0.2.1"]).refused(2, &["invite --new 192.0.2.1"]);
+    agent.run(&["invite", "seed.invalid"]).refused(2, &["invite --new seed.invalid"]);
 
     let invite = site.file("b.invite", agent.run(&["invite", agent.addr()]).ok().stdout);
     start(&site, "b", &["--invite-file", &invite]).wait_for_alive(&["a", "b"]);
