@@ -1,7 +1,7 @@
 //! Commands `send` and `inbox`, between agents.
 
 use crate::support::client::Client;
-use crate::support::{Agent, Site};
+use crate::support::{Agent, Site, gossip_without_reader};
 use serde_json::Value;
 
 fn three(site: &Site) -> [Agent; 3] {
@@ -43,6 +43,19 @@ fn messages_wait_for_a_reader_which_takes_no_more_than_it_shows() {
     }
     assert_eq!(read(&b, "2"), ["1", "2"]);
     assert_eq!(read(&b, "1"), ["3"]);
+}
+
+#[test]
+fn messages_that_cannot_be_printed_stay_in_the_inbox() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    for data in ["1", "2"] {
+        agent.run_with_input(&["send", "a"], data).ok();
+    }
+    gossip_without_reader(&["--socket", &site.arg("a.sock"), "inbox"]).ok();
+    agent.run_with_input(&["send", "a"], "3").ok();
+    assert_eq!(read(&agent, "1"), ["1"]);
+    assert_eq!(read(&agent, "2"), ["2", "3"]);
 }
 
 #[test]

@@ -1,9 +1,7 @@
 //! Commands `send`, `inbox` and `query`.
 
-use std::num::NonZeroU64;
-
 use gossip_api::current::{
-    AcknowledgeMessages, Query, QueryCounts, QueryLine, ReadInbox, Received, ReserveMessages, SendMessage, millis,
+    AcknowledgeMessages, Query, QueryCounts, QueryLine, Received, ReserveMessages, SendMessage, millis,
 };
 
 use super::deadline::{Deadline, end_of_listening, no_answer};
@@ -28,25 +26,10 @@ pub(super) async fn send(client: &Client, args: SendArgs, json: bool) -> Result<
     answer.show(json, |delivered| output::line(&format!("delivered to {}", printable(&delivered.to))))
 }
 
+/// Removes each message only once it is printed, so that neither a failed write nor the deadline loses one.
 pub(super) async fn inbox(client: &Client, args: InboxArgs, json: bool) -> Result<(), Failure> {
-    if args.timeout.is_some() {
-        return inbox_until(client, Deadline::after(args.timeout), args.count, json).await;
-    }
-
-    // Reading removes messages from the inbox.
-    client.require_current_agent().await?;
-    let mut source = client.stream(&ReadInbox { count: args.count.and_then(NonZeroU64::new) }).await?;
+    let deadline = Deadline::after(args.timeout);
     let mut left = args.count;
-    while left != Some(0) {
-        let line = source.expect().await?;
-        line.show(json, print_message)?;
-        left = left.map(|left| left - u64::from(matches!(*line, Received::Direct { .. })));
-    }
-    Ok(())
-}
-
-/// Removes each message only once it is printed, so that the deadline loses none that is on its way.
-async fn inbox_until(client: &Client, deadline: Deadline, mut left: Option<u64>, json: bool) -> Result<(), Failure> {
     let request = ReserveMessages { count: Some(MAX_RESERVED) };
     let mut source = deadline.limit(client.stream(&request)).await?.ok_or_else(no_answer)?;
     let mut printed = 0;
