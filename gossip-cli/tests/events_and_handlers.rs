@@ -107,14 +107,15 @@ fn a_handler_of_an_unknown_kind_is_refused_at_the_start() {
 }
 
 #[test]
-fn handlers_that_are_too_slow_cost_events_and_nothing_else() {
+fn handlers_that_are_too_slow_lose_events_and_are_told() {
     let site = Site::new();
     let pipe = site.path("pipe");
     crate::support::make_fifo(&pipe);
     // Each handler waits until the test writes to the pipe.
     let command = format!("message=read x < '{}'", pipe.display());
+    let on_lagged = format!("lagged=cat >> '{}'", site.arg("lagged"));
     let limits = "on_event_at_once = 2\non_event_waiting = 3\non_event_seconds = 600\n";
-    site.configure(&format!("[agent]\non_event = [\"{command}\"]\n{limits}"));
+    site.configure(&format!("[agent]\non_event = [\"{command}\", \"{on_lagged}\"]\n{limits}"));
     let agent = site.start("a", &[]);
     for _ in 0..9 {
         agent.run(&["publish", "t", "--text", "p"]).ok();
@@ -124,10 +125,36 @@ fn handlers_that_are_too_slow_cost_events_and_nothing_else() {
     let now = counted(&agent);
     assert_eq!((&now["running"], &now["waiting"]), (&2.into(), &3.into()));
     assert!(agent.log().contains("too slow"), "{}", agent.log());
+    agent.poll("the problem", |agent| agent.get("/v1/status").to_string().contains("events_dropped").then_some(()));
     // The pipe is opened for both directions: this waits for no reader, and no reader sees an end.
     let mut gate = File::options().read(true).write(true).open(&pipe).unwrap();
     gate.write_all(b"\n\n\n\n\n").unwrap();
-    agent.poll("all that waited run", |agent| (counted(agent)["succeeded"] == 5).then_some(()));
+    agent.poll("all that waited run", |agent| (counted(agent)["succeeded"] == 6).then_some(()));
+    assert_eq!(std::fs::read_to_string(site.path("lagged")).unwrap(), "{\"event\":\"lagged\",\"missed\":4}\n");
+}
+
+#[test]
+fn a_burst_for_one_key_waits_in_full_while_other_keys_are_handled() {
+    let site = Site::new();
+    site.configure("[agent]\non_event = ['key=grep -q other || sleep 1000']\non_event_seconds = 600\n");
+    let agent = site.start("a", &[]);
+    for number in 0..300 {
+        agent.set("busy", &number.to_string());
+    }
+    agent.set("other", "x");
+    let counts = agent.poll("the other key", |agent| {
+        Some(agent.info()["on_event"].clone()).filter(|counts| counts["succeeded"] == 1 && counts["running"] == 1)
+    });
+    assert_eq!((&counts["waiting"], &counts["dropped"]), (&299.into(), &0.into()));
+}
+
+#[test]
+fn a_stream_rejects_a_malformed_cursor() {
+    let site = Site::new();
+    let agent = site.start("a", &["--http", "127.0.0.1:0"]);
+    for cursor in ["now", "1_x", "1_ffffffffff.1.1", "99999999999999999999"] {
+        assert_eq!(agent.http_get(&format!("/v1/events?from={cursor}")).status, 400, "{cursor}");
+    }
 }
 
 #[test]

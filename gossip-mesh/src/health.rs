@@ -83,6 +83,12 @@ impl<P: Address> Mesh<P> {
         self.with(|services, _, now| services.handle_reload(now, has_succeeded));
     }
 
+    /// Reports events that the program's handlers have missed. They are a problem for five minutes.
+    #[doc(hidden)]
+    pub fn report_dropped_events(&self, count: u64) {
+        self.with(|services, _, now| services.handle_dropped_events(now, count));
+    }
+
     /// Returns the state of the data directory, if there is one.
     pub fn disk(&self) -> Option<DiskState> {
         let bytes = self.shared.disk.files()?.bytes();

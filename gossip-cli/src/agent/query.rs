@@ -8,10 +8,13 @@ use gossip_mesh::{BoxError, Mesh};
 
 use super::hooks::{Context, Counts, Hooks, Job, Limits, Outcome};
 
+/// Maximum number of queued queries and requests. Each has at most 64 KiB, so their queue is limited to 64 MiB too.
+const MAX_WAITING: usize = 1024;
+
 /// Replaces the handlers of `former` by those of `hooks`.
 pub(super) fn serve(mesh: &Mesh, former: &Hooks, hooks: &Hooks, context: &Arc<Context>, counts: &Arc<Counts>) {
     let limits = hooks.limits;
-    mesh.set_handler_limits(limits.at_once, limits.waiting);
+    mesh.set_handler_limits(limits.at_once, limits.waiting.min(MAX_WAITING));
     let removed = former.queries.iter().filter(|rule| hooks.queries.iter().all(|new| new.name != rule.name));
     removed.for_each(|rule| mesh.stop_serving(&rule.name));
     for rule in &hooks.queries {

@@ -107,7 +107,7 @@ pub(crate) struct AgentArgs {
     pub(crate) in_memory: bool,
     /// Shell command to run on events, with the event as one line of JSON on standard input. KIND is one event kind, or
     /// several separated by commas. Default: member, partition, healed, namesake, address, stranger, join, left and
-    /// lagged. Repeatable
+    /// lagged. A command runs for one event of each key or member at a time, in order. Repeatable
     #[arg(long, value_name = "[KIND=]CMD")]
     pub(crate) on_event: Vec<String>,
     /// Shell command that answers queries named NAME. It gets the query's data on standard input and writes the answer

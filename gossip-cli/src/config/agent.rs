@@ -83,7 +83,7 @@ impl Default for AgentTable {
             on_event: Vec::new(),
             on_query: Vec::new(),
             on_event_at_once: 4,
-            on_event_waiting: 256,
+            on_event_waiting: 65_536,
             on_event_seconds: 30,
             on_event_grace_seconds: 2,
             on_event_history: false,

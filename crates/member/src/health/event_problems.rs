@@ -10,7 +10,7 @@ use super::partition::Partition;
 use super::{Kind, Problem, count};
 use crate::disk::WriteFailure;
 
-/// Time for which a loss of messages is reported.
+/// Time for which a loss of messages or events is reported.
 const LOSS_REPORT_TTL: Duration = Duration::from_secs(300);
 /// Time for which a keyring mismatch is reported. The node repeats its event every minute.
 #[cfg(feature = "identities")]
@@ -34,6 +34,8 @@ impl<T> RecentEvents<T> {
 pub(crate) struct EventProblems<P> {
     /// The number of gaps in the messages.
     gaps: Option<RecentEvents<usize>>,
+    /// The number of events that the host application's handlers have missed.
+    dropped_events: Option<RecentEvents<u64>>,
     /// The address of a member that encrypts with an unknown key.
     foreign_key: Option<RecentEvents<P>>,
     partition: Option<Partition>,
@@ -49,6 +51,7 @@ impl<P> Default for EventProblems<P> {
     fn default() -> Self {
         Self {
             gaps: None,
+            dropped_events: None,
             foreign_key: None,
             partition: None,
             reload_refused_at: None,
@@ -84,6 +87,13 @@ impl<P: Peer> EventProblems<P> {
         }
     }
 
+    pub(crate) fn handle_dropped_events(&mut self, now: Instant, count: u64) {
+        let (since, earlier) =
+            RecentEvents::current(self.dropped_events.as_ref(), now).map_or((now, 0), |it| (it.since, it.detail));
+        let detail = earlier.saturating_add(count);
+        self.dropped_events = Some(RecentEvents { since, until: now + LOSS_REPORT_TTL, detail });
+    }
+
     pub(crate) fn problems(&self, node: &Node<P>, now: Instant) -> impl Iterator<Item = Problem> {
         let gaps = RecentEvents::current(self.gaps.as_ref(), now).map(|gaps| {
             Problem::warning(
@@ -95,6 +105,12 @@ impl<P: Peer> EventProblems<P> {
                 ),
                 "`gossip reachability` tests the links; a larger broadcast.history keeps messages for longer",
             )
+        });
+        let dropped_events = RecentEvents::current(self.dropped_events.as_ref(), now).map(|dropped| {
+            let message = format!("the event handlers are too slow, and have missed events: {}", dropped.detail);
+            let next = "make the handlers faster, or raise agent.on_event_at_once; a handler of `lagged` can read the \
+                        current keys and members again";
+            Problem::warning(Kind::EventsDropped, Some(dropped.since), message, next).with_extent(dropped.detail)
         });
         let foreign_key = RecentEvents::current(self.foreign_key.as_ref(), now).map(|foreign| {
             Problem::warning(
@@ -112,6 +128,6 @@ impl<P: Peer> EventProblems<P> {
         #[cfg(not(feature = "identities"))]
         let key_rotation = None;
         let unsaved_key = self.unsaved_key.as_ref().map(super::unsaved_key);
-        [partition, gaps, foreign_key, reload, key_rotation, unsaved_key].into_iter().flatten()
+        [partition, gaps, dropped_events, foreign_key, reload, key_rotation, unsaved_key].into_iter().flatten()
     }
 }

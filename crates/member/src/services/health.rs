@@ -73,6 +73,11 @@ impl<P: Peer> Services<P> {
         self.event_problems.reload_refused_at = (!has_succeeded).then_some(since);
     }
 
+    /// Records events that the host application's handlers have missed. They are reported as a problem for five minutes.
+    pub fn handle_dropped_events(&mut self, now: Instant, count: u64) {
+        self.event_problems.handle_dropped_events(now, count);
+    }
+
     /// Records the result of storing [`Node::saved_access`]. A failure is reported as a problem until a write succeeds.
     #[cfg(feature = "access")]
     pub fn handle_access_saved(&mut self, now: Instant, result: Result<(), String>) {

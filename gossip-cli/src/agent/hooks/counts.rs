@@ -63,8 +63,8 @@ impl Counts {
         self.ended[outcome as usize].fetch_add(1, Relaxed);
     }
 
-    pub(in crate::agent) fn drop_one(&self) {
-        self.dropped.fetch_add(1, Relaxed);
+    pub(in crate::agent) fn add_dropped(&self, count: u64) {
+        self.dropped.fetch_add(count, Relaxed);
     }
 
     pub(in crate::agent) fn set_load(&self, running: usize, waiting: usize) {

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::counts::Outcome;
-use super::rule::Rule;
-use crate::agent::line::Line;
 use crate::supervisor::{Capture, Command, End, Ended};
 
 /// Environment variables of every handler.
@@ -28,11 +26,6 @@ pub(in crate::agent) struct Job {
 }
 
 impl Job {
-    pub(super) fn new(rule: &Rule, line: &Line, context: Arc<Context>) -> Self {
-        let input = format!("{}\n", line.body).into_bytes();
-        Self { command: rule.command.clone(), kind: line.kind.name(), input, context }
-    }
-
     /// Runs the handler until it ends, or stops it at the limit. With `max_output` it returns the standard output,
     /// which is longer than that if the handler wrote too much. Standard error goes to the agent's log.
     pub(in crate::agent) async fn run(

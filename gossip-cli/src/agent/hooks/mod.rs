@@ -1,26 +1,29 @@
 //! Handlers: commands that the agent runs when something happens, with the event as JSON on standard input.
 //!
-//! The agent never waits for a handler. At most [`Limits::at_once`] run at a time, and at most [`Limits::waiting`]
-//! events wait. Further events are dropped, counted and logged. A handler that takes longer than [`Limits::time`] is
-//! stopped with all that it started.
+//! The agent never waits for a handler. At most [`Limits::at_once`] run at a time, and further events wait in the
+//! [`Queue`]. Beyond its limits, events are dropped, which the `lagged` handlers and `gossip status` report. A handler
+//! that takes longer than [`Limits::time`] is stopped with all that it started.
 
 mod counts;
 mod job;
 mod question;
+mod queue;
 mod rule;
 
-use std::collections::VecDeque;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::{supervisor, task};
 use gossip_api::current::EventKind;
+use gossip_mesh::Mesh;
 use tokio::sync::watch;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
 
 pub(super) use counts::{Counts, Outcome};
 pub(super) use job::{Context, Job};
 pub(super) use question::QueryRule;
+use queue::{Queue, Run, Turn};
 pub(super) use rule::Rule;
 
 use super::feed::{Item, Subscription};
@@ -28,6 +31,8 @@ use super::line::{Line, message_line};
 
 /// Time that handlers have to end when the agent stops, including the handler of the event `left`.
 pub(super) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The part of that time which the backlog may use up if there are `left` or `lagged` handlers.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Limits of the handlers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +49,7 @@ pub(super) struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { at_once: 4, waiting: 256, time: Duration::from_secs(30), grace: supervisor::GRACE }
+        Self { at_once: 4, waiting: 65_536, time: Duration::from_secs(30), grace: supervisor::GRACE }
     }
 }
 
@@ -76,10 +81,20 @@ pub(super) fn spawn(
     hooks: watch::Receiver<Hooks>,
     context: Context,
     counts: Arc<Counts>,
+    mesh: Mesh,
 ) -> JoinHandle<()> {
-    let context = Arc::new(context);
-    let (waiting, running) = (VecDeque::new(), JoinSet::new());
-    task::spawn(Task { source, hooks, context, counts, waiting, running, dropped: 0 }.run())
+    let task = Task {
+        source,
+        hooks,
+        context: Arc::new(context),
+        counts,
+        mesh,
+        queue: Queue::default(),
+        running: JoinSet::new(),
+        turns: HashMap::new(),
+        dropped: 0,
+    };
+    task::spawn(task.run())
 }
 
 struct Task {
@@ -87,8 +102,11 @@ struct Task {
     hooks: watch::Receiver<Hooks>,
     context: Arc<Context>,
     counts: Arc<Counts>,
-    waiting: VecDeque<Job>,
+    mesh: Mesh,
+    queue: Queue,
     running: JoinSet<Outcome>,
+    /// The turn of each running handler, which must be returned even if its task panics.
+    turns: HashMap<Id, Turn>,
     /// Number of events dropped since handlers last caught up.
     dropped: u64,
 }
@@ -97,13 +115,14 @@ impl Task {
     async fn run(mut self) {
         loop {
             let hooks = self.hooks.borrow_and_update().clone();
+            let is_wanted = |kind| hooks.want(kind) || kind == EventKind::Lagged && !hooks.rules.is_empty();
             tokio::select! {
                 // The events after a reload must meet the new handlers.
                 biased;
                 // This fails when the agent stops. The loop then ends with the node.
                 Ok(()) = self.hooks.changed() => {}
-                Some(ended) = self.running.join_next() => self.ended(ended),
-                item = self.source.next(|kind| hooks.want(kind)) => match item {
+                Some(ended) = self.running.join_next_with_id() => self.ended(ended),
+                item = self.source.next(is_wanted) => match item {
                     Some(Item::Line(line)) => self.take(&line, &hooks),
                     Some(Item::Messages { from, messages }) => {
                         messages.iter().for_each(|message| self.take(&message_line(from.clone(), message), &hooks));
@@ -111,58 +130,91 @@ impl Task {
                     None => break,
                 },
             }
-            self.start(&hooks.limits);
+            self.start(&hooks);
             tokio::task::coop::consume_budget().await;
         }
+        self.shut_down().await;
+    }
+
+    async fn shut_down(mut self) {
         let hooks = self.hooks.borrow().clone();
-        let drained = async {
-            while let Some(ended) = self.running.join_next().await {
-                self.ended(ended);
-                self.start(&hooks.limits);
-            }
-        };
-        if tokio::time::timeout(SHUTDOWN_TIMEOUT, drained).await.is_err() {
-            let left = self.waiting.len() + self.running.len();
-            tracing::warn!("{left} handlers were stopped or skipped because the agent is shutting down");
+        let mut skipped = 0;
+        if tokio::time::timeout(BACKLOG_TIMEOUT, self.drain(&hooks)).await.is_err()
+            && (hooks.want(EventKind::Left) || hooks.want(EventKind::Lagged))
+        {
+            skipped = self.queue.drop_backlog();
+            // The empty queue must not be logged as having caught up.
+            self.dropped = 0;
+        }
+        _ = tokio::time::timeout(SHUTDOWN_TIMEOUT.saturating_sub(BACKLOG_TIMEOUT), self.drain(&hooks)).await;
+
+        let unfinished = skipped + (self.queue.waiting() + self.running.len()) as u64;
+        if unfinished > 0 {
+            tracing::warn!("{unfinished} handlers were stopped or skipped because the agent is shutting down");
+        }
+    }
+
+    /// Runs handlers until none is left. Cancel safe.
+    async fn drain(&mut self, hooks: &Hooks) {
+        self.start(hooks);
+        while let Some(ended) = self.running.join_next_with_id().await {
+            self.ended(ended);
+            self.start(hooks);
         }
     }
 
     fn take(&mut self, line: &Line, hooks: &Hooks) {
-        for rule in hooks.rules.iter().filter(|rule| rule.wants(line.kind)) {
-            if self.waiting.len() < hooks.limits.waiting {
-                self.waiting.push_back(Job::new(rule, line, Arc::clone(&self.context)));
-                continue;
-            }
-            self.counts.drop_one();
-            if self.dropped == 0 {
-                tracing::warn!(
-                    "handlers are too slow: {} events are queued, and new events are being dropped",
-                    self.waiting.len()
-                );
-            }
-            self.dropped += 1;
+        let dropped = if line.kind == EventKind::Lagged {
+            let missed = line.body["missed"].as_u64().unwrap_or(1);
+            self.queue.record_loss(missed);
+            missed
+        } else {
+            self.queue.push(line, hooks);
+            // Events that can run immediately must not count towards the limit.
+            self.start(hooks);
+            self.queue.trim(&hooks.limits)
+        };
+        if dropped > 0 {
+            self.report_drops(dropped);
         }
-        // Start handlers after each event: in a large batch, events that can run at once must not fill the queue.
-        self.start(&hooks.limits);
     }
 
-    fn start(&mut self, limits: &Limits) {
-        while self.running.len() < limits.at_once
-            && let Some(job) = self.waiting.pop_front()
-        {
-            let run = job.run(limits.time, limits.grace, None);
-            self.running.spawn(async { run.await.0 });
+    fn report_drops(&mut self, count: u64) {
+        if self.dropped == 0 {
+            let waiting = self.queue.waiting();
+            tracing::warn!("handlers are too slow: {waiting} events are queued, and the oldest are being dropped");
         }
-        if self.dropped > 0 && self.waiting.is_empty() {
+        self.dropped += count;
+        self.counts.add_dropped(count);
+        self.mesh.report_dropped_events(count);
+    }
+
+    fn start(&mut self, hooks: &Hooks) {
+        let Limits { time, grace, .. } = hooks.limits;
+        while let Some(Run { command, kind, input, turn }) = self.queue.poll_run(hooks) {
+            let job = Job { command, kind: kind.name(), input, context: Arc::clone(&self.context) };
+            let handle = self.running.spawn(async move { job.run(time, grace, None).await.0 });
+            self.turns.insert(handle.id(), turn);
+        }
+        if self.dropped > 0 && self.queue.waiting() == 0 {
             tracing::warn!("handlers have caught up; {} events were dropped", std::mem::take(&mut self.dropped));
         }
-        self.counts.set_load(self.running.len(), self.waiting.len());
+        self.counts.set_load(self.running.len(), self.queue.waiting());
     }
 
-    fn ended(&self, ended: Result<Outcome, tokio::task::JoinError>) {
-        match ended {
-            Ok(outcome) => self.counts.end(outcome),
-            Err(error) => tracing::error!("a handler task failed: {error}"),
+    fn ended(&mut self, ended: Result<(Id, Outcome), JoinError>) {
+        let id = match ended {
+            Ok((id, outcome)) => {
+                self.counts.end(outcome);
+                id
+            }
+            Err(error) => {
+                tracing::error!("a handler task failed: {error}");
+                error.id()
+            }
+        };
+        if let Some(turn) = self.turns.remove(&id) {
+            self.queue.finish(&turn);
         }
     }
 }
