@@ -4,7 +4,7 @@
 //! only those that were sent since it joined. A member that restarts with a data directory skips those that it has
 //! received before. Their ids are in the *seen file*.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
 use gossip_core::Instant;
@@ -27,6 +27,8 @@ pub(crate) struct Past {
     recent: VecDeque<StoredMessage>,
     recent_bytes: usize,
     max_recent_bytes: usize,
+    /// The number of messages that `recent` had no space for, and the latest time at which one of them was sent.
+    evicted: Option<(u64, Instant)>,
     seen_file: Option<SeenFile>,
     /// Number of ids that the file keeps at least: as many as the history of another member can hold.
     seen_file_capacity: usize,
@@ -42,6 +44,7 @@ impl Past {
             recent: VecDeque::new(),
             recent_bytes: 0,
             max_recent_bytes: max_bytes.min(MAX_RECENT_BYTES),
+            evicted: None,
             seen_file,
             seen_file_capacity,
             skipped: HashSet::new(),
@@ -96,6 +99,7 @@ impl Past {
         let size = message.size();
         // A message above the limit would only push all others out.
         if size > self.max_recent_bytes {
+            self.record_eviction(&message);
             return;
         }
         self.recent_bytes += size;
@@ -104,7 +108,31 @@ impl Past {
             && let Some(oldest) = self.recent.pop_front()
         {
             self.recent_bytes -= oldest.size();
+            self.record_eviction(&oldest);
         }
+    }
+
+    fn record_eviction(&mut self, message: &StoredMessage) {
+        let (count, latest) = self.evicted.unwrap_or_default();
+        self.evicted = Some((count + 1, latest.max(message.sent)));
+    }
+
+    /// The number of all evicted messages, if any of them was sent at or after `since`.
+    pub(crate) fn evicted(&self, since: Instant) -> Option<u64> {
+        self.evicted.filter(|(_, latest)| *latest >= since).map(|(count, _)| count)
+    }
+
+    /// The highest id of each sender among the kept messages of the wanted topics, for the most recent senders.
+    pub(crate) fn latest(&self, is_wanted: impl Fn(&[u8]) -> bool, max_senders: usize) -> Vec<MessageId> {
+        let mut latest = HashMap::new();
+        for id in self.recent.iter().rev().filter(|message| is_wanted(message.topic())).map(StoredMessage::id) {
+            let sender = (id.origin, id.generation);
+            if latest.len() < max_senders || latest.contains_key(&sender) {
+                let highest = latest.entry(sender).or_insert(id);
+                *highest = id.max(*highest);
+            }
+        }
+        latest.into_values().collect()
     }
 
     /// The kept messages, sorted by the time at which they were sent.
@@ -126,5 +154,6 @@ mod tests {
         }
         let kept: Vec<u64> = past.recent().iter().map(|message| message.id().sequence).collect();
         assert_eq!(kept, [2, 3]);
+        assert_eq!([0, 1].map(|micros| past.evicted(Instant::from_micros(micros))), [Some(2), None]);
     }
 }

@@ -51,6 +51,11 @@ impl StoredMessage {
         }
     }
 
+    /// Returns the estimated time of publication, on this node's clock.
+    pub fn sent_at(&self) -> Instant {
+        self.sent
+    }
+
     /// Returns the topic.
     pub fn topic(&self) -> &[u8] {
         match &self.content {

@@ -17,6 +17,8 @@ parameters! {
         pub kind: Vec<EventKind>,
         /// Include recent past messages, oldest first.
         pub history: bool,
+        /// Include the recent messages that were published after this `cursor` of an earlier stream, even if the agent has restarted since. Skip those that you have received by their `version`.
+        pub from: Option<String>,
         /// Only messages of this topic. Repeatable: any may match. Other kinds of events, such as `gap`, are not affected.
         pub topic: Vec<String>,
     }
@@ -100,7 +102,12 @@ variants! {
     /// One line of the stream. The `event` field identifies its kind.
     #[serde(tag = "event", rename_all = "lowercase")]
     pub enum Event {
-        Start { name: String },
+        Start {
+            name: String,
+            /// The value of `from` that replays this stream's messages. Absent if the stream excludes messages.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            cursor: Option<String>,
+        },
         Member {
             change: MemberChange,
             name: String,

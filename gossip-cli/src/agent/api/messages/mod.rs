@@ -2,6 +2,7 @@
 
 pub(super) mod broadcast;
 mod chunks;
+mod cursor;
 pub(super) mod direct;
 pub(super) mod events;
 pub(super) mod inbox;
