@@ -30,12 +30,14 @@ fn a_partial_snapshot_says_so_and_replaces_a_file_only_by_force() {
     whole.run(&["snapshot", "save", &backup]).ok();
     let before = fs::read(&backup).unwrap();
     for target in [backup.as_str(), "-"] {
-        small.run(&["snapshot", "save", target]).refused(1, &["nothing was saved", "--force"]);
+        small.run(&["snapshot", "save", target]).refused(9, &["nothing was saved", "--force"]);
     }
     assert_eq!(fs::read(&backup).unwrap(), before);
-    assert_eq!(small.http_get("/v1/snapshot").status, 409);
+    assert_eq!(small.http_get("/v1/snapshot").status, 503);
 
-    assert!(small.run(&["snapshot", "save", &site.arg("new")]).ok().stderr.contains("partial"));
+    let saved = small.run(&["snapshot", "save", &site.arg("new")]);
+    assert!(saved.code == 9 && saved.stderr.contains("partial"), "{saved:?}");
+    gossip(&["snapshot", "inspect", &site.arg("new")]).ok();
     small.run(&["snapshot", "save", &backup, "--force"]).ok();
     assert_eq!(gossip(&["--json", "snapshot", "inspect", &backup]).ok().json()["partial"], true);
 }

@@ -175,8 +175,8 @@ fn restoring_from_the_survivor_of_a_majority() {
     let survivor = cluster.site.start("a", &["--keyring", &ring, "--data-dir", &data, "--join", &contact]);
     cluster.agents.insert("a", survivor);
     let file = cluster.site.arg("backup");
-    let saved = cluster.agents["a"].run(&["snapshot", "save", &file]).ok();
-    assert!(saved.stderr.contains("no majority"), "{saved:?}");
+    let saved = cluster.agents["a"].run(&["snapshot", "save", &file]);
+    assert!(saved.code == 9 && saved.stderr.contains("no majority"), "{saved:?}");
     for name in ["d", "e"] {
         cluster.write_keyring(name, &["old"]);
         cluster.start(name, &[]);

@@ -57,7 +57,9 @@ fn writes_that_were_answered_before_a_save_outlast_all_data_directories() {
 
     let site_after = Site::new();
     let [a, _b, c] = cluster(&site_after);
-    assert_eq!(a.ask(&["snapshot", "restore", &file])["seats"], json!(["a", "b", "c"]));
+    a.run(&["snapshot", "restore", &file]).refused(1, &["nothing was restored", "has a quorum", "--force"]);
+    a.run(&["get", "k0"]).refused(1, &[]);
+    assert_eq!(a.ask(&["snapshot", "restore", &file, "--force"])["seats"], json!(["a", "b", "c"]));
     for number in 0..answered {
         let key = format!("k{number}");
         assert_eq!(c.ask(&["get", "--agreed", &key])["value"], "agreed");
@@ -120,7 +122,7 @@ fn figures_for_a_save_of_many_agreed_keys() {
     let site_after = Site::new();
     let [a, _b, c] = cluster(&site_after);
     let began = Instant::now();
-    a.run(&["snapshot", "restore", &file]).ok();
+    a.run(&["snapshot", "restore", &file, "--force"]).ok();
     println!("the restore takes {:?}", began.elapsed());
     assert_eq!(c.run(&["list", "--agreed", "k"]).ok().stdout.lines().count() as u64, KEYS);
     assert!(token(&c) > last_token);
@@ -148,4 +150,31 @@ fn a_damaged_file_is_refused_and_changes_nothing() {
 
     agent.run_with_input(&["snapshot", "restore", "-"], whole).ok();
     assert_eq!(agent.ask(&["get", "k"])["value"], "saved");
+}
+
+#[test]
+fn a_backup_loses_all_of_its_shared_or_agreed_keys_only_by_force() {
+    let site = Site::new();
+    let file = site.arg("backup");
+    let save = ["snapshot", "save", &file];
+    let force = ["snapshot", "save", &file, "--force"];
+    let agent = site.start("a", &["--data-dir", &site.arg("data")]);
+    agent.run(&["committee", "a"]).ok();
+    for key in ["one", "two"] {
+        agent.set(key, "x");
+        agent.run(&["set", "--agreed", key, "x"]).ok();
+    }
+    agent.run(&save).ok();
+
+    for (kind, delete) in [("shared", &["delete"][..]), ("agreed", &["delete", "--agreed"])] {
+        agent.run(&[delete, &["one"]].concat()).ok();
+        agent.run(&save).ok();
+        let before = fs::read(&file).unwrap();
+
+        agent.run(&[delete, &["two"]].concat()).ok();
+        agent.run(&save).refused(1, &["nothing was saved", &format!("has {kind} keys"), "--force"]);
+        assert_eq!(fs::read(&file).unwrap(), before);
+        agent.run(&force).ok();
+    }
+    agent.run(&save).ok();
 }

@@ -144,7 +144,7 @@ fn a_watch_arrives_at_the_present_keys_after_an_absence_and_a_restore() {
         net.heal();
         check(4).await;
 
-        a.restore_snapshot(snapshot, None).await?;
+        a.force_restore_snapshot(snapshot, None).await?;
         net.sleep(sized(10, 30) * S).await;
         check(6).await;
         assert!(watches[1].1.contains_key("gone"));

@@ -33,7 +33,7 @@ fn another_cluster_gets_all_keys_with_the_rest_of_their_time_and_higher_tokens()
         let [x, y] = other.start(["x", "y"]).await?;
         // A second restore must not add to the counter.
         for _ in 0..2 {
-            let restored = x.restore_snapshot(snapshot.clone(), None).await?;
+            let restored = x.force_restore_snapshot(snapshot.clone(), None).await?;
             assert_eq!((restored.shared_keys, restored.agreed_keys, restored.seats.len()), (3, 1, 1));
         }
         net.sleep(S).await;
@@ -59,8 +59,9 @@ fn one_survivor_saves_and_restores_and_the_former_seats_follow_when_they_return(
         b.agreed().set("config", "later").await?;
         let token = b.lock("l").await?.token();
 
-        let snapshot = save(&a).await?;
-        assert!(snapshot.committee.as_ref().is_some_and(|committee| !committee.is_confirmed));
+        assert_eq!(a.save_snapshot().await.unwrap_err().kind, ErrorKind::Incomplete);
+        let snapshot = a.force_save_snapshot().await?;
+        assert!(!snapshot.is_partial && snapshot.committee.as_ref().is_some_and(|committee| !committee.is_confirmed));
         assert_eq!(a.restore_snapshot(snapshot, None).await?.missing_seats.len(), 2);
         assert!(a.lock("l").await?.token() > token);
 
@@ -82,7 +83,7 @@ fn a_restore_waits_until_the_locks_of_the_former_committee_are_lost() {
         let snapshot = save(&a).await?;
         a.agreed().set("later", "x").await?;
         let held = c.lock("l").await?;
-        a.restore_snapshot(snapshot, None).await?;
+        a.force_restore_snapshot(snapshot, None).await?;
         assert!(!held.is_held());
         assert!(b.lock("l").await?.token() > held.token());
         assert_eq!(agreed(&c, "later").await?, None);
@@ -100,7 +101,7 @@ fn the_others_name_an_unfinished_restore_and_a_second_one_replaces_it() {
             net.sleep(7 * S).await;
             let problems: Vec<String> = b.problems().into_iter().map(|problem| problem.message).collect();
             assert_eq!(problems, ["the committee waits for the restore of a snapshot at a"]);
-            c.restore_snapshot(snapshot.clone(), None).await
+            c.force_restore_snapshot(snapshot.clone(), None).await
         };
         let (first, second) = tokio::join!(a.restore_snapshot(snapshot.clone(), None), second);
         assert!(first.unwrap_err().to_string().contains("another restore"));
@@ -125,6 +126,63 @@ fn a_snapshot_that_exceeds_a_limit_changes_nothing() {
         assert!(error.kind == ErrorKind::Invalid && error.to_string().contains("long"), "{error}");
         assert_eq!(x.keys("").get("first")?, None);
         assert!(!x.committee().inspect(|it, _| it.exists()));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_restore_discards_the_agreed_keys_of_a_quorum_only_by_force() {
+    Network::run(8, async |net| {
+        let [a, _b, _c, follower] = net.start(["a", "b", "c", "d"]).await?;
+        a.keys("").set("colour", Bytes::from("saved")).await?;
+        let without_committee = save(&a).await?;
+        a.found_committee(SEATS).await?;
+        let snapshot = save(&a).await?;
+        // The committee has nothing to lose yet.
+        a.restore_snapshot(snapshot.clone(), None).await?;
+
+        a.agreed().set("invoice", "4711").await?;
+        for mesh in [&a, &follower] {
+            mesh.keys("").set("colour", Bytes::from("later")).await?;
+            let error = mesh.restore_snapshot(snapshot.clone(), None).await.unwrap_err();
+            assert!(error.message.contains("has a quorum"), "{error}");
+            assert_eq!(mesh.keys("").get("colour")?, Some(Bytes::from("later")));
+        }
+
+        a.restore_snapshot(without_committee, None).await?;
+        assert_eq!(agreed(&a, "invoice").await?, Some(b"4711".to_vec()));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_restore_needs_no_force_right_after_a_majority_has_crashed() {
+    Network::run(9, async |net| {
+        let [a, b, c] = net.start(SEATS).await?;
+        a.found_committee(SEATS).await?;
+        a.agreed().set("config", "saved").await?;
+        let snapshot = save(&a).await?;
+        net.crash(&b).await;
+        net.crash(&c).await;
+        assert_eq!(a.restore_snapshot(snapshot, None).await?.agreed_keys, 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_member_that_has_not_joined_saves_only_a_partial_snapshot_and_restores_none() {
+    Network::run(10, async |net| {
+        let [_a] = net.start(["a"]).await?;
+        net.partition(&["a"]);
+        let b = net.member("b").start().await?;
+        assert_eq!(b.save_snapshot().await.unwrap_err().kind, ErrorKind::Incomplete);
+        let partial = b.force_save_snapshot().await?;
+        assert!(partial.is_partial);
+        assert_eq!(b.restore_snapshot(partial, None).await.unwrap_err().kind, ErrorKind::Incomplete);
+
+        net.heal();
+        b.ready().await?;
+        assert!(!b.save_snapshot().await?.is_partial);
         Ok(())
     });
 }

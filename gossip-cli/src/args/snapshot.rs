@@ -17,13 +17,14 @@ tasks, messages, locks, proposals and secrets.";
 pub(crate) enum SnapshotCommand {
     /// Save a snapshot of the running cluster's data to a file
     #[command(
-        after_help = "Examples:\n  gossip snapshot save monday.snapshot\n  gossip snapshot save - | gzip > monday.gz"
+        after_help = "Examples:\n  gossip snapshot save monday.snapshot\n  gossip snapshot save - | gzip > monday.gz\n\n\
+                      If the snapshot may be missing data, the exit code is 9, and only a new file is written."
     )]
     Save {
         /// Output file, or - for standard output. An existing file is replaced only once the new one is complete
         file: PathBuf,
-        /// Replace a file, or write to standard output, even if this agent has rejected keys, leaving its replica
-        /// incomplete
+        /// Save even if this agent has not joined, has rejected keys or has no quorum, or if the file has keys and the
+        /// cluster has none
         #[arg(long)]
         force: bool,
     },
@@ -42,5 +43,8 @@ pub(crate) enum SnapshotCommand {
         /// Members of the new committee. Default: those of the current committee, or else those in the snapshot
         #[arg(long, value_name = "NAMES", value_delimiter = ',')]
         seats: Vec<String>,
+        /// Discard the current agreed keys even if their committee has a quorum
+        #[arg(long)]
+        force: bool,
     },
 }

@@ -35,8 +35,8 @@ pub struct Snapshot {
     pub shared: Vec<SharedKey>,
     /// The committee's data, if the cluster had one.
     pub committee: Option<SavedCommittee>,
-    /// Whether the member had dropped keys because of a limit, in which case shared keys and the committee may be
-    /// missing.
+    /// Whether the member had not joined its cluster, or had dropped keys because of a limit. In that case, shared keys
+    /// and the committee may be missing.
     pub is_partial: bool,
 }
 

@@ -3,25 +3,28 @@
 parameters! {
     /// Save the shared keys, the agreed keys and the highest fencing token. The response is a snapshot file.
     ///
-    /// If no majority of the committee is available, the response has the header `gossip-unconfirmed`.
+    /// Status 503 means that the snapshot could be missing data: the agent has not joined or has refused keys, or no majority of the committee is available.
     #[non_exhaustive]
     pub struct SaveSnapshot {
-        /// Save even if this agent has refused keys because of a limit. The response then has the header `gossip-partial`.
+        /// Save even if data may be missing. The response then has the header `gossip-partial` or `gossip-unconfirmed`.
         pub force: bool,
     }
 }
 
 /// The header of a snapshot whose agreed keys no majority has confirmed.
 pub const UNCONFIRMED_HEADER: &str = "gossip-unconfirmed";
-/// The header of a snapshot from an agent that has refused keys.
+/// The header of a snapshot from an agent that has not joined, or has refused keys.
 pub const PARTIAL_HEADER: &str = "gossip-partial";
 
 parameters! {
     /// Restore the snapshot file in the body. A new committee with its agreed keys replaces the current one.
+    #[non_exhaustive]
     pub struct RestoreSnapshot {
         /// Names or ids of the members of the new committee. Defaults to the current committee or, if there is none,
         /// the saved one.
         pub seat: Vec<String>,
+        /// Discard the current agreed keys even if their committee has a quorum. Otherwise that is refused with status 409.
+        pub force: bool,
     }
 }
 

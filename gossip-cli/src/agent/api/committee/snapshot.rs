@@ -51,7 +51,12 @@ pub(crate) async fn restore(
     let mesh = state.mesh.clone();
     let restoring = tokio::spawn(async move {
         let _turn = turn;
-        mesh.restore_snapshot(snapshot, Some(&seats[..]).filter(|seats| !seats.is_empty())).await
+        let seats = Some(&seats[..]).filter(|seats| !seats.is_empty());
+        if request.force {
+            mesh.force_restore_snapshot(snapshot, seats).await
+        } else {
+            mesh.restore_snapshot(snapshot, seats).await
+        }
     });
     let restored = restoring.await.map_err(|_| ApiError::failed("the restore ended unexpectedly"))??;
     tracing::warn!("restored a snapshot with {} shared and {} agreed keys", restored.shared_keys, restored.agreed_keys);
