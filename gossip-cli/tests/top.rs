@@ -93,22 +93,6 @@ fn each_skill_has_a_row_in_top_and_in_tasks() {
 }
 
 #[test]
-fn a_waiting_task_names_the_rest_of_its_worker_at_any_member() {
-    let site = Site::new();
-    let agent = site.start("a", &[]);
-    let other = site.start("b", &["--join", agent.addr()]);
-    agent.wait_for_alive(&["b"]);
-    for submitter in [&agent, &other] {
-        submitter.run_with_input(&["submit", "--can", "mail", "--each-line", "-"], "x\n".repeat(20)).ok();
-    }
-    let _worker = other.stream_of_text(&["work", "--can", "mail", "--slots", "10", "--", "false"]);
-
-    for (viewer, command) in [(&agent, "tasks"), (&other, "tasks"), (&agent, "workers")] {
-        viewer.poll("the rest", |viewer| viewer.run(&[command]).ok().stdout.contains("rests from").then_some(()));
-    }
-}
-
-#[test]
 fn a_retry_that_waits_beside_an_idle_worker_names_it() {
     let site = Site::new();
     let agent = site.start("a", &[]);
@@ -121,7 +105,7 @@ fn a_retry_that_waits_beside_an_idle_worker_names_it() {
     shows("running");
 
     let _broken = other.stream_of_text(&["work", "--can", "mail", "--", "false"]);
-    agent.run(&["submit", "--can", "mail", "--text", "short"]).ok();
+    agent.run(&["submit", "--can", "mail", "--text", "short", "--retries", "1"]).ok();
     shows("attempts have failed on b, so it is waiting for a free slot on another worker");
 }
 

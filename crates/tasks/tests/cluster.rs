@@ -168,9 +168,10 @@ impl Cluster {
         self.runs.get(&member).into_iter().flatten().map(|id| self.ids[id]).collect()
     }
 
+    /// Submits a task with two retries, so that failures end it within seconds.
     pub fn submit(&mut self, member: usize, takes: Duration) -> usize {
         let choose_best = self.choose_best;
-        self.submit_task(member, takes, Task { choose_best, ..Task::new(skill(), &[7; 200]) })
+        self.submit_task(member, takes, Task { choose_best, retries: 2, ..Task::new(skill(), &[7; 200]) })
     }
 
     pub fn submit_task(&mut self, member: usize, takes: Duration, task: Task) -> usize {

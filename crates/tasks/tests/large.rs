@@ -41,7 +41,9 @@ impl Cluster {
     }
 
     fn submit(&mut self, member: usize, number: u8) -> Result<TaskId, SubmitError> {
-        self.with(member, |tasks, node, now| tasks.submit(node, now, Task::new(skill(), &input(number))))
+        self.with(member, |tasks, node, now| {
+            tasks.submit(node, now, Task { retries: 2, ..Task::new(skill(), &input(number)) })
+        })
     }
 
     fn state(&mut self, member: usize, id: TaskId) -> Option<State> {

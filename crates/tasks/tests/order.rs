@@ -53,38 +53,41 @@ fn crash_process(cluster: &mut Cluster, pool: u64) {
     cluster.run(10 * S);
 }
 
-/// Crashes a process that runs a task for each of these retry limits, and connects another one at member 1.
-fn after_crash(owners: &[usize], retries: &[u8]) -> Cluster {
+/// Crashes a process with 24 tasks several times, and connects another one at member 1.
+fn after_crashes(crashes: usize, owners: &[usize]) -> Cluster {
     let mut cluster = Cluster::new(1, 3, 0);
-    let pool = connect(&mut cluster, 0, 32);
-    for (&owner, &retries) in owners.iter().cycle().zip(retries) {
-        cluster.submit_task(owner, 10 * S, Task { retries, ..task(0, 0) });
+    for &owner in owners.iter().cycle().take(24) {
+        cluster.submit_task(owner, 10 * S, Task { retries: 1, ..task(0, 0) });
     }
-    cluster.run(5 * S);
-    crash_process(&mut cluster, pool);
+    for _ in 0..crashes {
+        let pool = connect(&mut cluster, 0, 32);
+        cluster.run(5 * S);
+        crash_process(&mut cluster, pool);
+    }
     connect(&mut cluster, 1, 32);
     cluster.run(3 * S);
     cluster
 }
 
 #[test]
-fn tasks_with_attempts_to_spare_are_retried_in_parallel_after_a_crash() {
-    assert_eq!(after_crash(&[0, 1, 2], &[2; 24]).running_at(1).len(), 24);
+fn tasks_are_retried_in_parallel_after_their_first_crash() {
+    assert_eq!(after_crashes(1, &[0, 1, 2]).running_at(1).len(), 24);
 }
 
 #[test]
-fn a_last_attempt_waits_for_the_parallel_retries() {
+fn two_crashes_use_up_no_attempt() {
     for owner in [1, 2] {
-        let mut cluster = after_crash(&[owner], &[1, 2, 1, 2, 5]);
-        assert_eq!(cluster.running_at(1), [1, 3, 4]);
-        assert!(cluster.finish(35 * S));
+        let mut cluster = after_crashes(2, &[owner]);
+        let id = cluster.id(0);
+        assert_eq!(cluster.with(1, |tasks, _, _| tasks.attempt(id)), Some(1));
+        assert!(cluster.finish(260 * S));
         assert!(cluster.jobs.iter().all(|job| matches!(job.ended, Some((_, Outcome::Done)))));
     }
 }
 
 #[test]
-fn last_attempts_run_one_at_a_time_without_blocking_new_tasks() {
-    let mut cluster = after_crash(&[2], &[1; 24]);
+fn tasks_run_one_at_a_time_after_two_crashes_without_blocking_new_tasks() {
+    let mut cluster = after_crashes(2, &[2]);
     let fresh = cluster.submit_task(2, S, task(0, 0));
     cluster.run(3 * S);
     assert_eq!(cluster.jobs[fresh].results, 1);

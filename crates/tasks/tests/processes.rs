@@ -43,7 +43,7 @@ fn a_failing_skill_stops_no_other_one() {
     cluster.broken.insert(2);
     (0..10).for_each(|number| _ = cluster.submit(number % 2, MS));
     cluster.run(5 * S);
-    assert!(cluster.with(2, |tasks, _, now| tasks.rest_left(now, &skills[0])) > S);
+    assert!(cluster.jobs.iter().all(|job| job.ended.is_some()));
 
     let job = cluster.submit_task(0, MS, Task::new(skills[1].clone(), b""));
     cluster.run(S / 2);
@@ -81,7 +81,7 @@ fn submit_failing(cluster: &mut Cluster) {
 }
 
 #[test]
-fn retries_do_not_wait_for_a_worker_that_rests() {
+fn a_mixed_batch_ends_promptly_although_one_worker_is_broken() {
     let mut cluster = with_two_workers();
     cluster.broken.insert(2);
     for _ in 0..20 {
@@ -109,24 +109,11 @@ fn retries_that_wait_for_a_busy_worker_hold_up_no_other_task() {
 }
 
 #[test]
-fn a_worker_does_not_rest_for_tasks_that_have_failed_at_another_one() {
-    let mut cluster = with_two_workers();
-    (0..8).for_each(|_| _ = cluster.submit(0, S));
-    cluster.run(5 * S);
-    for _ in 0..2 {
-        let job = cluster.submit_task(0, MS, Task { retries: 6, ..Task::new(skill(), b"") });
-        cluster.jobs[job].always_fails = true;
-    }
-    cluster.run(50 * S);
-    let rests = cluster.with(0, |tasks, _, _| tasks.workers().map(|(.., it)| it.rests_until()).collect::<Vec<_>>());
-    assert_eq!(rests, [Instant::ZERO; 2]);
-}
-
-#[test]
 fn a_broken_worker_leaves_the_backlog_to_a_busy_one() {
     let (mut node, mut tasks) = alone(TasksConfig::default());
     let [broken, _] = [8, 2].map(|slots| tasks.work(&mut node, Instant::ZERO, &[skill()], slots).unwrap());
-    (0..60).for_each(|_| _ = tasks.submit(&mut node, Instant::ZERO, Task::new(skill(), b"")).unwrap());
+    let task = Task { retries: 2, ..Task::new(skill(), b"") };
+    (0..60).for_each(|_| _ = tasks.submit(&mut node, Instant::ZERO, task.clone()).unwrap());
 
     let mut healthy_runs = Vec::new();
     for now in (0..40).map(|second| Instant::ZERO + second * S) {

@@ -36,3 +36,14 @@ fn a_pause_holds_up_no_other_task_and_ends_with_a_cancellation() {
     cluster.run(5 * S);
     assert_eq!(cluster.jobs[paused].starts.len(), 1);
 }
+
+#[test]
+fn the_default_retries_outlast_an_outage_of_four_minutes() {
+    let mut cluster = Cluster::new(1, 1, 1);
+    cluster.broken.insert(0);
+    let job = cluster.submit_task(0, S / 100, Task::new(skill(), b"x"));
+    cluster.run(240 * S);
+    cluster.broken.clear();
+    assert!(cluster.finish(80 * S));
+    assert_eq!(cluster.jobs[job].results, 1);
+}

@@ -94,10 +94,10 @@ fn task_results_converge_after_a_partition() {
 }
 
 #[test]
-fn task_that_crashes_its_workers_respects_the_retry_limit() {
+fn task_that_crashes_its_workers_costs_three_machines() {
     for seed in seeds(1..=sized(1, 5)) {
         let mut cluster = Cluster::new(seed, 12, 1);
-        let job = cluster.submit(3, S);
+        let job = cluster.submit_task(3, S, Task::new(skill(), b""));
         cluster.jobs[job].is_poison = true;
         load(&mut cluster, 600, 0, |_, _| ());
         let workers = cluster.jobs[job].starts.len();

@@ -156,8 +156,7 @@ function skillRow(row) {
 
 /** @param {any} worker */
 function workerRow(worker) {
-  const notes = [worker.avoided && "avoided", worker.hot && "overloaded", worker.rests_ms > 0 && "backing off after failures"];
-  notes.push(...Object.keys(worker.skill_rests_ms ?? {}).map((skill) => `backing off from ${prose(skill, 40)}`));
+  const notes = [worker.avoided && "avoided", worker.hot && "overloaded"];
   return make(
     "tr",
     "",

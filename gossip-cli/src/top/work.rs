@@ -180,7 +180,7 @@ fn vote(it: &Decision) -> Vec<String> {
 }
 
 fn worker(it: &Worker, agent: &Info) -> Vec<String> {
-    let notes = [(it.avoided, "avoided"), (it.hot, "hot"), (it.rests_ms > 0 || !it.skill_rests_ms.is_empty(), "rests")];
+    let notes = [(it.avoided, "avoided"), (it.hot, "hot")];
     vec![
         it.name.clone(),
         cut(&it.can.join(","), MAX_CELL),

@@ -108,12 +108,7 @@ impl<P: Address> Shared<P> {
             #[cfg(feature = "tasks")]
             News::Question(question) if question.is_request && question.name == Workload::REQUEST => {
                 self.services.with(|services, node, now| {
-                    Workload::of(services.tasks(), node.identity().id, now).answer(
-                        services.queries(),
-                        node,
-                        now,
-                        &question,
-                    );
+                    Workload::of(services.tasks()).answer(services.queries(), node, now, &question);
                 });
             }
             // The history that comes with a join has questions that an earlier generation has answered.

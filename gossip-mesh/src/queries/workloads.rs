@@ -16,8 +16,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// # Load of workers
 impl<P: Address> Mesh<P> {
-    /// Queries up to 256 other members that have workers for their busy slots and the skills that they have paused
-    /// after failures. A member is omitted if it does not respond within half a second.
+    /// Queries up to 256 other members that have workers for their busy slots. A member is omitted if it does not
+    /// respond within half a second.
     pub async fn workloads(&self) -> BTreeMap<NodeId, Workload> {
         let me = self.id();
         let workers: Vec<NodeId> = self.with(|services, _, _| {

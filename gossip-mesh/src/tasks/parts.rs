@@ -12,7 +12,7 @@ use crate::transport::Address;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Part {
-    /// The attempt number. Each new attempt starts again at offset 0.
+    /// Numbers the runs, including those that do not count as attempts. Each new run starts again at offset 0.
     pub attempt: u32,
     /// The byte offset within the result.
     pub offset: usize,

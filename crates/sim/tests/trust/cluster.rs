@@ -88,7 +88,7 @@ impl Cluster {
 
     /// Submits a task that needs the skill `a`, and more.
     pub(super) fn submit(&mut self, member: usize, needs: &Needs) -> TaskId {
-        self.submit_task(member, Task::new(skills("a").remove(0), b"input"), needs)
+        self.submit_task(member, Task { retries: 2, ..Task::new(skills("a").remove(0), b"input") }, needs)
     }
 
     pub(super) fn submit_task(&mut self, member: usize, task: Task, needs: &Needs) -> TaskId {

@@ -4,7 +4,7 @@ use alloc::string::ToString as _;
 
 use gossip_core::{Instant, Node, Peer};
 
-use crate::extras::{Extras, MAX_EXTRAS_LEN, RETRIED_AS};
+use crate::extras::{Extras, LOST_MACHINES, MAX_EXTRAS_LEN, RETRIED_AS};
 use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
 
@@ -16,11 +16,11 @@ impl Record {
 }
 
 impl Extras {
-    /// Returns the settings for a retry of the task `id`. It has no delay, and its idempotency key is derived from
-    /// `id`.
+    /// Returns the settings for a retry of the task `id`. It has no delay and no lost machines, and its idempotency key
+    /// is derived from `id`.
     #[must_use]
     pub fn for_retry_of(&self, id: TaskId) -> Self {
-        let mut extras = self.without_idempotency_key();
+        let mut extras = self.without_idempotency_key().without(LOST_MACHINES);
         extras.set_delay(core::time::Duration::ZERO);
         extras.set_idempotency_key(alloc::format!("\0retry of {id}").as_bytes());
         extras

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use gossip_api::current::{ListTasks, SkillCounts, StateCounts, Tasks, millis};
 use gossip_core::NodeId;
@@ -13,8 +12,7 @@ use super::error::ApiError;
 use super::lists::{List, Rendered, with_rows};
 use super::state::State;
 use super::tasks::skill;
-use crate::agent::tasks::row_with;
-use crate::agent::workloads::Workloads;
+use crate::agent::tasks::row;
 
 /// Default for the maximum number of tasks in a list.
 const LIMIT: u64 = 1000;
@@ -23,15 +21,12 @@ const LIMIT: u64 = 1000;
 pub(super) async fn list(state: &State, request: &ListTasks) -> Result<Rendered<Tasks>, ApiError> {
     let can = request.can.as_deref().map(skill).transpose()?;
     let limit = usize::try_from(request.limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX);
-    // Only the worker knows whether it is busy or backing off.
-    let needs_workloads = limit > 0 && state.tasks.inspect(|view| view.tasks().waiting() > 0);
-    let workloads = if needs_workloads { state.workloads.get(&state.mesh).await } else { Arc::default() };
 
-    let render = || Ok(render(state, can.as_ref(), request.all, limit, &workloads));
+    let render = || Ok(render(state, can.as_ref(), request.all, limit));
     state.lists.respond(List::Tasks, format!("{request:?}"), render).await
 }
 
-fn render(state: &State, skill: Option<&Skill>, includes_copies: bool, limit: usize, workloads: &Workloads) -> String {
+fn render(state: &State, skill: Option<&Skill>, includes_copies: bool, limit: usize) -> String {
     // One lock covers the whole list, so that its order and its counts agree with its rows.
     let (counts, skills, rows) = state.tasks.inspect(|view| {
         let mut own_origins = BTreeSet::new();
@@ -44,7 +39,7 @@ fn render(state: &State, skill: Option<&Skill>, includes_copies: bool, limit: us
 
         let counts = selection.count(view.tasks());
         let listed = selection.first(view.tasks(), limit);
-        let rows: Vec<_> = listed.into_iter().filter_map(|id| row_with(view, id, workloads)).collect();
+        let rows: Vec<_> = listed.into_iter().filter_map(|id| row(view, id)).collect();
         (counts, view.by_skill(skill), rows)
     });
 

@@ -52,14 +52,7 @@ pub(in crate::client) async fn workers(client: &Client, json: bool) -> Result<()
 }
 
 fn row(worker: &Worker, agent: &Info) -> Vec<String> {
-    let rest = (worker.rests_ms > 0).then(|| format!("paused for {} after failures", seconds(worker.rests_ms)));
-    let skill_rests: Vec<String> = worker
-        .skill_rests_ms
-        .iter()
-        .map(|(skill, left)| format!("rests from {skill} for {} (backoff after failures)", seconds(*left)))
-        .collect();
     let notes = [
-        rest.as_deref(),
         worker.avoided.then_some("avoided: see `gossip trust`"),
         worker.hot.then_some("hot (above its CPU load limit)"),
     ];
@@ -72,6 +65,6 @@ fn row(worker: &Worker, agent: &Info) -> Vec<String> {
         format!("{:.0}", worker.lost),
         worker.typical_ms.map_or("-".into(), seconds),
         BusySlots::of(worker, agent).to_string(),
-        notes.into_iter().flatten().chain(skill_rests.iter().map(String::as_str)).collect::<Vec<_>>().join("; "),
+        notes.into_iter().flatten().collect::<Vec<_>>().join("; "),
     ]
 }

@@ -10,6 +10,8 @@ use crate::engine::members::{Harm, Trouble, Troubles};
 
 /// Time in which a change of a task reaches the other members that have it.
 pub(super) const SPREAD: Duration = Duration::from_secs(3);
+/// A task is lost after this many interrupted attempts, even if it has retries left.
+const MAX_LOST_MACHINES: usize = 3;
 
 /// A start of a task at one life of a worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,19 +150,20 @@ impl Attempts {
         now: Instant,
     ) -> Result<String, String> {
         let mut causes = Vec::new();
-        let mut fits_outcome = false;
+        let mut fitting_causes = 0;
         for attempt in self.0.iter().filter(|attempt| !attempt.run.as_ref().is_some_and(|run| run.is_stray)) {
             let failed = attempt.assignment.filter(|_| attempt.end() == Some(RunEnd::Failed));
             let failure = failed.map(|it| format!("start {} fails at n{}", it.start, it.node));
             let interruption = attempt.interruption(troubles, retries, now);
             let (fitting, other) =
                 if outcome == Outcome::Failed { (failure, interruption) } else { (interruption, failure) };
-            fits_outcome |= fitting.is_some();
+            fitting_causes += usize::from(fitting.is_some());
             causes.extend(fitting.or(other));
         }
 
         let tries = usize::from(retries) + 1;
-        if fits_outcome && causes.len() >= tries {
+        let has_lost_too_many = outcome == Outcome::Lost && fitting_causes >= MAX_LOST_MACHINES;
+        if has_lost_too_many || fitting_causes > 0 && causes.len() >= tries {
             Ok(causes.join("; "))
         } else if self.0.iter().all(|attempt| attempt.run.is_none()) && causes.is_empty() {
             Err("without a run, and no fault has touched a start".to_owned())
