@@ -189,6 +189,50 @@ fn a_key_that_expires_is_gone_everywhere_and_what_is_written_again_stays() {
     settle(&mut cluster);
 }
 
+fn count(cluster: &mut Cluster, at: u64, key: &[u8], options: &WriteOptions) -> Result<Version, KvError> {
+    let now = cluster.now;
+    let mut kv = cluster.node(at).kv_mut(now);
+    kv.update_with(SHARED, key, options, |content, pen| content.counter().add(pen, 1)).map(|(version, ())| version)
+}
+
+fn expiring(ttl: Duration) -> WriteOptions {
+    WriteOptions { expires: Some(ttl), expect: None }
+}
+
+#[test]
+fn an_update_of_an_expiring_key_needs_a_ttl_or_never() {
+    let mut cluster = Cluster::joined(2, &Config::lan());
+    let first = count(&mut cluster, 1, b"n", &expiring(Duration::from_secs(60))).unwrap();
+    settle(&mut cluster);
+
+    for at in 1..=2 {
+        assert_eq!(count(&mut cluster, at, b"n", &WriteOptions::default()), Err(KvError::HasTtl));
+        assert_eq!(cluster.nodes[&at].kv().versions(SHARED, b"n"), [first]);
+    }
+    let if_absent = WriteOptions { expires: None, expect: Some(Expect::Absent) };
+    assert_eq!(count(&mut cluster, 1, b"n", &if_absent), Err(KvError::Changed { found: Some(first) }));
+
+    count(&mut cluster, 2, b"n", &expiring(WriteOptions::NEVER)).unwrap();
+    settle(&mut cluster);
+    assert_eq!(cluster.nodes[&1].kv().key(SHARED, b"n").unwrap().expires_in(), None);
+    count(&mut cluster, 1, b"n", &WriteOptions::default()).unwrap();
+}
+
+#[test]
+fn an_update_of_an_expired_or_deleted_key_needs_no_ttl() {
+    let mut cluster = Cluster::joined(2, &Config::lan());
+    count(&mut cluster, 1, b"expired", &expiring(Duration::from_secs(1))).unwrap();
+    count(&mut cluster, 1, b"deleted", &expiring(Duration::from_secs(60))).unwrap();
+    let now = cluster.now;
+    cluster.node(1).kv_mut(now).delete(SHARED, b"deleted").unwrap();
+    cluster.run(2);
+
+    for key in [b"expired", b"deleted"] {
+        count(&mut cluster, 1, key, &WriteOptions::default()).unwrap();
+        assert_eq!(cluster.nodes[&1].kv().key(SHARED, key).unwrap().expires_in(), None);
+    }
+}
+
 #[test]
 fn a_write_that_expects_something_else_changes_nothing_and_says_what_is_there() {
     let mut cluster = Cluster::joined(1, &Config::lan());

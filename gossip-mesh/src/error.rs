@@ -189,7 +189,11 @@ impl Error {
             KvError::Incomplete => ErrorKind::Incomplete,
             _ => ErrorKind::Invalid,
         };
-        Self::new(kind, format!("the key {key:?}: {error}")).with_source(error)
+        let refusal = Self::new(kind, format!("the key {key:?}: {error}")).with_source(error);
+        if error == KvError::HasTtl {
+            return refusal.hint("call `add_for` with a new TTL, or with `WriteOptions::NEVER` to remove the TTL");
+        }
+        refusal
     }
 
     pub(crate) fn of_broadcast(message: impl Display, error: BroadcastError) -> Self {

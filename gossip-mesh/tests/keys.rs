@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use gossip_mesh::keys::Change::{Deleted, Set};
+use gossip_mesh::node::kv::WriteOptions;
 use gossip_mesh::testing::Network;
 use gossip_mesh::{Bytes, ErrorKind};
 
@@ -109,6 +110,26 @@ fn a_key_of_a_run_does_not_return_from_the_data_directory() {
         let a = net.member("a").data_dir(folder.path()).start().await?;
         net.sleep(S).await;
         assert_eq!(a.map::<u16>("port/").owned_by(a.id()).list()?, [("ssh".into(), 22)].into());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_counter_keeps_its_ttl_unless_an_update_removes_it() {
+    Network::run(1, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let (expiring, permanent) = (a.counter("expiring"), a.counter("permanent"));
+        expiring.add_for(1, 10 * S).await?;
+        permanent.add_for(1, 10 * S).await?;
+
+        let refusal = expiring.add(1).await.unwrap_err();
+        assert!(refusal.hint.as_deref().is_some_and(|hint| hint.contains("add_for")), "{refusal}");
+        assert_eq!(expiring.get()?, 1);
+        permanent.add_for(1, WriteOptions::NEVER).await?;
+        permanent.add(1).await?;
+
+        net.sleep(20 * S).await;
+        assert_eq!((expiring.get()?, permanent.get()?), (0, 3));
         Ok(())
     });
 }

@@ -1,16 +1,20 @@
 //! The TTL fields of requests and responses.
 
-use gossip_api::current::{Entry, Json as _, Request as _, SetKey, THIS_RUN_MS};
+use gossip_api::current::{Entry, Json as _, NEVER_MS, Request as _, SetKey, THIS_RUN_MS};
 use serde_json::json;
 
 #[test]
-fn a_request_has_a_number_or_the_word_run() {
+fn a_request_has_a_number_or_a_word() {
     let read = |text: &str| SetKey::decode("", format!(r#"{{"key":"k","expires_ms":{text}}}"#).as_bytes());
     for (text, expected) in [("null", None), ("5e3", Some(5000)), (r#""run""#, Some(THIS_RUN_MS))] {
         assert_eq!(read(text).unwrap().expires_ms, expected);
     }
     assert!(read(r#""soon""#).is_err() && read("-1").is_err());
     assert!(read(r#""run""#).unwrap().encode().body.unwrap().contains(r#""expires_ms":"run""#));
+
+    let never = read(r#""never""#).unwrap();
+    assert_eq!(never.expires_ms, Some(NEVER_MS));
+    assert!(never.encode().body.unwrap().contains(r#""expires_ms":"never""#));
 }
 
 #[test]

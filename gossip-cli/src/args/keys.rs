@@ -26,7 +26,8 @@ all kept; see `gossip siblings`.
 
 With --type or --field the command changes the current value. The types max and min keep the highest and the lowest
 number. A sketch records the number for its quantiles. A flag is true or false. If a flag is turned on and off
-concurrently, on wins; for a strict-flag, off wins. A strict-flag is initially on.
+concurrently, on wins; for a strict-flag, off wins. A strict-flag is initially on. If the key has a TTL, such a change
+requires --expires, with a new TTL or `never`.
 
 --if-absent and --if-version check only the local replica, which may differ from those of other agents. If the key does
 not match, nothing is written and the exit code is 7. It is 9 if the agent has not received the cluster's keys yet. A
@@ -48,8 +49,11 @@ Examples:
   gossip incr visits
   gossip incr stock/apples -3
   gossip incr users/anna --field logins
+  gossip incr failures --expires 10m
 
-Concurrent increments are summed. The command prints the counter's value in the local replica.";
+Concurrent increments are summed. The command prints the counter's value in the local replica.
+
+If the key has a TTL, pass --expires with a new TTL or `never`. Otherwise nothing is written and the exit code is 1.";
 const ELEMENTS_EXAMPLES: &str = "\
 Examples:
   gossip add tags/web-1 blue canary
@@ -57,7 +61,7 @@ Examples:
   gossip add admins anna --type strict-set   a concurrent removal wins
 
 If an element is added and removed concurrently, the add wins in a set and the remove wins in a strict-set. If the key
-has another type, nothing is written and the exit code is 1.";
+has another type, or has a TTL and --expires is missing, nothing is written and the exit code is 1.";
 const SIBLINGS_EXAMPLES: &str = "\
 Examples:
   gossip siblings config
@@ -71,7 +75,7 @@ Examples:
   gossip resolve config --pick 0011aabb.115593420800000123.42
 
 --pick keeps the value of that version. If the key no longer has such a value, nothing is written and the
-exit code is 7.";
+exit code is 7. If the key has a TTL, --pick requires --expires, with a new TTL or `never`.";
 const GET_EXAMPLES: &str = "\
 Examples:
   gossip get greeting
@@ -195,7 +199,7 @@ pub(crate) struct HowArgs {
     #[arg(long)]
     pub(crate) own: bool,
     /// TTL: remove the key everywhere after this time, such as 10s, unless it is written again. With `run`, an own key
-    /// lasts as long as the agent's process. Default: never
+    /// lasts as long as the agent's process. Default: `never`, but required to update part of a key that has a TTL
     #[arg(long, value_name = "TIME", value_parser = lifetime)]
     pub(crate) expires: Option<Duration>,
     #[command(flatten)]
@@ -215,7 +219,11 @@ pub(crate) struct WaitArgs {
 }
 
 fn lifetime(text: &str) -> Result<Duration, String> {
-    if text == "run" { Ok(WriteOptions::THIS_RUN) } else { duration::parse(text) }
+    match text {
+        "run" => Ok(WriteOptions::THIS_RUN),
+        "never" => Ok(WriteOptions::NEVER),
+        _ => duration::parse(text).map_err(|expected| format!("{expected}; so are `run` and `never`")),
+    }
 }
 
 fn quorum(text: &str) -> Result<String, String> {
@@ -259,7 +267,7 @@ pub(crate) struct DeleteArgs {
     /// Delete this member's own key
     #[arg(long)]
     pub(crate) own: bool,
-    /// With --field, the TTL of the remaining map: a time such as 10s, or `run`. Default: never
+    /// With --field, the TTL of the remaining map: a time such as 10s, `run` or `never`. Required if the map has a TTL
     #[arg(long, value_name = "TIME", requires = "field", conflicts_with = "agreed", value_parser = lifetime)]
     pub(crate) expires: Option<Duration>,
     /// Delete a linearizable key through the committee

@@ -77,6 +77,8 @@ pub enum KvError {
     /// The result depends on keys that this node may not have received yet, so nothing was written. See
     /// [`Node::kv_completeness`](crate::Node::kv_completeness).
     Incomplete,
+    /// The key has a TTL, and the update specifies neither a new one nor [`NEVER`](super::WriteOptions::NEVER).
+    HasTtl,
 }
 
 impl fmt::Display for KvError {
@@ -90,6 +92,7 @@ impl fmt::Display for KvError {
             Self::Incomplete => {
                 f.write_str("this node may be missing keys, because it has not joined yet or is catching up")
             }
+            Self::HasTtl => f.write_str("it has a TTL, which this update would remove"),
             Self::NotFound => f.write_str("no such key"),
             Self::Full { max } => write!(f, "the key-value store is full: it can hold at most {max} keys"),
             Self::OverBudget { max } => {

@@ -93,7 +93,7 @@ fn an_update_renews_a_plain_value_that_it_keeps() {
     cluster.kv(1).set_with(SHARED, b"session", b"v", &ttl(5)).unwrap();
     cluster.run(1);
     cluster.cut = |_, _| true;
-    cluster.kv(1).update(SHARED, b"session", |_, _| ()).unwrap();
+    cluster.kv(1).update_with(SHARED, b"session", &LASTING, |_, _| ()).unwrap();
     cluster.run(10);
     cluster.heal();
     assert!(cluster.has(1, "session") && cluster.has(2, "session"));

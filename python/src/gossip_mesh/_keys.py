@@ -29,6 +29,12 @@ def _value(entry: Json, kind: Kind) -> Any:
     return decode(from_field("value", entry), kind) if entry.get("type") == "register" else entry.get("value")
 
 
+def _lifetime(expires: float | Literal["run", "never"] | None) -> int | str | None:
+    if expires == "run" or expires == "never":
+        return expires
+    return millis(expires)
+
+
 class Keys(Session):
     async def get(self, key: str, kind: Kind = None, *, default: Any = None, local: bool = False) -> Any:
         """Reads a key from the local replica. `@NAME/KEY` is the own key of member NAME.
@@ -46,7 +52,7 @@ class Keys(Session):
         value: object,
         *,
         own: bool = False,
-        expires: float | Literal["run"] | None = None,
+        expires: float | Literal["run", "never"] | None = None,
         wait: int | Literal["all", "majority"] | None = None,
     ) -> None:
         """Writes a key. With `wait`, raises `Unconfirmed` unless that many peers acknowledge it within 10 s.
@@ -55,7 +61,7 @@ class Keys(Session):
 
         `expires` is a TTL in seconds. With `"run"`, an own key lasts as long as the agent's process.
         """
-        expires_ms = "run" if expires == "run" else millis(expires)
+        expires_ms = _lifetime(expires)
         fields = to_field("value", encode(value)) | {"expires_ms": expires_ms, "wait": str(wait) if wait else None}
         await self.api.call("PUT /v1/key", key=key, own=own, **fields)
 
@@ -68,13 +74,14 @@ class Keys(Session):
         for batch in batches(entries):
             await self.api.call("POST /v1/keys", entries=batch)
 
-    async def increment(self, key: str, amount: int = 1, *, expires: float | None = None) -> int:
+    async def increment(self, key: str, amount: int = 1, *, expires: float | Literal["never"] | None = None) -> int:
         """Increments a counter that members can update concurrently. Returns its value in the local replica.
 
-        The counter expires `expires` seconds after its last update, and then restarts from zero.
+        The counter expires `expires` seconds after its last update, and then restarts from zero. If it has a TTL,
+        `expires` is required, and `"never"` removes the TTL. Otherwise the call raises `Error` and writes nothing.
         """
         change = {"type": "counter", "value": amount}
-        written = await self.api.call("POST /v1/key", key=key, change=change, expires_ms=millis(expires))
+        written = await self.api.call("POST /v1/key", key=key, change=change, expires_ms=_lifetime(expires))
         return int(written["value"])
 
     async def delete(self, key: str, *, own: bool = False) -> bool:

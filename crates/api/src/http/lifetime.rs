@@ -1,4 +1,4 @@
-//! The JSON form of a key's TTL. A sentinel value of `expires_ms` marks ephemeral keys.
+//! The JSON form of a key's TTL. Sentinel values of `expires_ms` stand for the words `run` and `never`.
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -8,22 +8,34 @@ use serde_json::Value;
 /// and an answer has `"ends_with_run": true`.
 pub const THIS_RUN_MS: u64 = 1 << 47;
 
+/// The value of `expires_ms` that removes a key's TTL. In JSON a request has `"never"` instead.
+pub const NEVER_MS: u64 = u64::MAX;
+
 const RUN: &str = "run";
+const NEVER: &str = "never";
 
 #[allow(clippy::ref_option, reason = "serde passes a reference")]
 pub(super) fn write_request<S: Serializer>(expires_ms: &Option<u64>, serializer: S) -> Result<S::Ok, S::Error> {
-    if *expires_ms == Some(THIS_RUN_MS) { RUN.serialize(serializer) } else { expires_ms.serialize(serializer) }
+    match *expires_ms {
+        Some(THIS_RUN_MS) => RUN.serialize(serializer),
+        Some(NEVER_MS) => NEVER.serialize(serializer),
+        _ => expires_ms.serialize(serializer),
+    }
 }
 
 pub(super) fn read_request<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
     let value = Value::deserialize(deserializer)?;
-    if value == RUN { Ok(Some(THIS_RUN_MS)) } else { Option::deserialize(value).map_err(D::Error::custom) }
+    match value.as_str() {
+        Some(RUN) => Ok(Some(THIS_RUN_MS)),
+        Some(NEVER) => Ok(Some(NEVER_MS)),
+        _ => Option::deserialize(value).map_err(D::Error::custom),
+    }
 }
 
 #[cfg(feature = "routes")]
-pub(super) fn allow_run(schema: &mut schemars::Schema) {
+pub(super) fn allow_words(schema: &mut schemars::Schema) {
     schema.insert("type".into(), serde_json::json!(["integer", "string", "null"]));
-    schema.insert("pattern".into(), format!("^{RUN}$").into());
+    schema.insert("pattern".into(), format!("^({RUN}|{NEVER})$").into());
     schema.insert("minimum".into(), 1.into());
 }
 

@@ -70,6 +70,8 @@ impl SharedKey {
         match &self.value {
             SharedValue::Plain(bytes) => kv.set_with(Scope::Shared, &self.name, bytes, &options),
             SharedValue::Typed(saved) => {
+                // The saved key replaces the current one, including its TTL.
+                let options = WriteOptions { expires: expires.or(Some(WriteOptions::NEVER)), ..options };
                 let written =
                     kv.update_with(Scope::Shared, &self.name, &options, |content, pen| content.rewrite(pen, saved));
                 written.map(|(version, ())| version)

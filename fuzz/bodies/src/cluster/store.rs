@@ -88,7 +88,10 @@ impl Write {
             0..5 => kv.set_with(*scope, key, value, options),
             5..8 => kv.delete_with(*scope, key, options),
             8 => kv.transact(&[(key, Some(value)), (b"b\0", (self.number % 2 == 0).then_some(value))]),
-            _ => kv.update_with(*scope, key, options, |content, pen| self.update(content, pen)).map(|(it, ())| it),
+            _ => {
+                let options = WriteOptions { expires: options.expires.or(Some(WriteOptions::NEVER)), ..*options };
+                kv.update_with(*scope, key, &options, |content, pen| self.update(content, pen)).map(|(it, ())| it)
+            }
         }
     }
 

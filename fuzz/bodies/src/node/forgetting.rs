@@ -51,8 +51,8 @@ impl Run {
             return;
         }
 
-        let expires = [None, Some(Duration::from_secs(1)), Some(WriteOptions::THIS_RUN)][input.below(3)];
-        let options = WriteOptions { expires, expect: None };
+        let expires = [WriteOptions::NEVER, Duration::from_secs(1), WriteOptions::THIS_RUN][input.below(3)];
+        let options = WriteOptions { expires: Some(expires), expect: None };
         _ = node.attempt_kv(self.now, |mut kv| {
             kv.update_with(scope, key, &options, |content, pen| content.counter().add(pen, 1))
         });

@@ -167,6 +167,10 @@ pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
             "try again once pending writes have been acknowledged, or raise kv.max_awaited in the agent's \
              configuration",
         ),
+        KvError::HasTtl => ApiError::failed(format!("nothing was written: {message}")).hint(
+            "pass a new TTL, `run` for an ephemeral key, or `never` to remove the TTL; the option is --expires, \
+             `expires` in Python and `expires_ms` over HTTP",
+        ),
         KvError::OnlyPlain => ApiError::input(message).hint("use a shared key for counters, sets and other types"),
         KvError::TooDeep => ApiError::input(message).hint("reduce the nesting depth by using fewer --field options"),
         KvError::Leaving => leaving(message),

@@ -95,7 +95,8 @@ bodies! {
         /// Bytes as pairs of hexadecimal digits, instead of `value`.
         #[cfg_attr(feature = "routes", schemars(regex(pattern = "^([0-9a-fA-F]{2})*$")))]
         pub value_hex: Option<String>,
-        /// Version of the sibling to keep, instead of a value. Status 412 if there is none.
+        /// Version of the sibling to keep, instead of a value. Status 412 if there is none. If the key has a TTL,
+        /// `expires_ms` is required, and `"never"` removes the TTL.
         pub pick: Option<String>,
         /// Use this member's own keys.
         #[serde(default)]
@@ -103,7 +104,7 @@ bodies! {
         /// Time in milliseconds after which the key is removed everywhere, unless it is written again. With `"run"`, an
         /// own key is removed when this run of the agent ends.
         #[serde(default, serialize_with = "lifetime::write_request", deserialize_with = "lifetime::read_request")]
-        #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_run))]
+        #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_words))]
         pub expires_ms: Option<u64>,
         /// Write only if this agent sees no such key. Otherwise status 412.
         #[serde(default)]
@@ -129,9 +130,9 @@ bodies! {
         #[serde(default)]
         pub own: bool,
         /// Time in milliseconds after which the key is removed everywhere, unless it is written again. With `"run"`, an
-        /// own key is removed when this run of the agent ends.
+        /// own key is removed when this run of the agent ends. Required if the key has a TTL; `"never"` removes it.
         #[serde(default, serialize_with = "lifetime::write_request", deserialize_with = "lifetime::read_request")]
-        #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_run))]
+        #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_words))]
         pub expires_ms: Option<u64>,
         /// Write only if this agent sees no such key. Otherwise status 412.
         #[serde(default)]
@@ -165,7 +166,7 @@ bodies! {
         /// Time in milliseconds after which the keys are removed everywhere, unless they are written again. With
         /// `"run"`, an own key is removed when this run of the agent ends.
         #[serde(default, serialize_with = "lifetime::write_request", deserialize_with = "lifetime::read_request")]
-        #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_run))]
+        #[cfg_attr(feature = "routes", schemars(transform = lifetime::allow_words))]
         pub expires_ms: Option<u64>,
     }
 

@@ -173,8 +173,10 @@ impl Entry {
         if let [Change::Register(value)] = &self.values[..] {
             return kv.set_with(self.scope, key, value.as_ref(), options);
         }
+        // An import replaces the key, including its TTL.
+        let options = WriteOptions { expires: options.expires.or(Some(WriteOptions::NEVER)), ..*options };
         let stamp = kv.stamp();
-        kv.update_with(self.scope, key, options, |content, pen| replace(content, pen, stamp, &self.values))
+        kv.update_with(self.scope, key, &options, |content, pen| replace(content, pen, stamp, &self.values))
             .map(|(version, ())| version)
     }
 }

@@ -55,6 +55,10 @@ pub(crate) async fn set(state: &State, request: SetKey) -> Result<Written, ApiEr
             let found = node.kv().key(scope, key.as_bytes());
             let options = terms.check(&text, found)?;
             let value = found.and_then(|found| picked(found, version)).ok_or_else(|| no_sibling(&text, version))?;
+            // The core sees a plain write, but to the user this is an update that keeps part of the key.
+            if options.expires.is_none() && found.is_some_and(|found| found.expires_in().is_some()) {
+                return Err(of_key(&text, KvError::HasTtl));
+            }
             set(node, now, &value, &options)
         }),
         _ => Err(ApiError::input("a write requires either `value` or `pick` (the version of a current value)")),
