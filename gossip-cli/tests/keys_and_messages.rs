@@ -55,7 +55,7 @@ fn a_value_and_a_file_can_come_from_standard_input() {
     assert_eq!(agent.run(&["get", "k"]).ok().stdout, "two\nlines\n");
     agent.run_with_input(&["import", "-"], "{\"x\": {\"y\": [1, 2]}, \"z\": \"5\"}").ok();
     let exported = agent.run(&["export"]).ok().json();
-    assert_eq!(exported, serde_json::json!({ "k": "two\nlines", "x": { "y": [1, 2] }, "z": "5" }));
+    assert_eq!(exported, serde_json::json!({ "k": "two\nlines", "x": { "y": [1, 2] }, "z": 5 }));
 }
 
 #[test]

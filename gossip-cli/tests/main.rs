@@ -83,6 +83,7 @@ mod text_and_bytes;
 mod top;
 mod topic_filters;
 mod trust;
+mod ttls;
 mod tune;
 mod typed_keys;
 mod unconfirmed;

@@ -1,6 +1,7 @@
 //! Importing the data of Consul and etcd. The dumps were written by Consul 1.7.3 and etcd 3.4.16.
 
 use gossip_conformance::machine::{Need, lacks};
+use serde_json::{Value, json};
 
 use crate::manual::{Shell, blocks};
 use crate::support::Site;
@@ -37,13 +38,46 @@ fn the_recipes_for_consul_and_etcd_keep_every_byte() {
 }
 
 #[test]
-fn importing_an_unconverted_dump_points_to_its_recipe() {
+fn the_recipes_leave_out_and_name_locks_and_leased_keys() {
+    if lacks(Need::Program("python3")) {
+        return;
+    }
+    let mut shell = Shell::new(false);
+    shell.start("exec gossip agent --name a --bind 127.0.0.1:7001");
+
+    let mut consul: Value = serde_json::from_str(CONSUL_DUMP).unwrap();
+    consul[0]["flags"] = json!(0x2ddc_cbc0_58a5_0c18_u64);
+    consul[1]["flags"] = json!(0xe0f6_9a2b_aa41_4de0_u64);
+    consul[2]["flags"] = json!(42);
+    let mut etcd: Value = serde_json::from_str(ETCD_DUMP).unwrap();
+    etcd["kvs"][0]["lease"] = json!(7_587_852_521_871_126_277_u64);
+    etcd["kvs"][1]["lease"] = json!(1);
+    etcd["kvs"][2]["lease"] = json!(0);
+
+    for (program, dump, prefix) in [("consul", consul, ""), ("etcdctl", etcd, "/")] {
+        let dump = shell.site.file("dump", dump.to_string());
+        let recipe = blocks("docs/switching.md", "sh").into_iter().find(|block| block.starts_with(program)).unwrap();
+        shell.run(&format!("set -e\nexec 2>skipped\n{program}() {{ cat {dump}; }}\n{recipe}"), "imported 3 entries…");
+
+        let skipped = std::fs::read_to_string(shell.site.path("skipped")).unwrap();
+        let names: Vec<&str> = skipped.lines().filter_map(|line| line.rsplit(' ').next()).collect();
+        assert_eq!(names, [format!("{prefix}app/binary"), format!("{prefix}app/empty")]);
+    }
+}
+
+#[test]
+fn an_unconverted_dump_is_refused_with_its_recipe_unless_forced() {
     let site = Site::new();
     let agent = site.start("a", &[]);
     let import = |args: &[&str], dump| agent.run_with_input(&[&["import", "-"], args].concat(), dump);
 
-    assert!(import(&["--key", "key"], CONSUL_DUMP).ok().stderr.contains("\"From Consul\" in docs/switching.md"));
-    assert!(import(&[], ETCD_DUMP).ok().stderr.contains("\"From etcd\" in docs/switching.md"));
-    import(&[], CONSUL_DUMP).refused(2, &["From Consul", "nothing was imported"]);
-    import(&["--key", "key"], ETCD_DUMP).refused(2, &["From etcd", "nothing was imported"]);
+    for (dump, recipe) in [(CONSUL_DUMP, "From Consul"), (ETCD_DUMP, "From etcd")] {
+        for args in [&[][..], &["--key", "key"]] {
+            import(args, dump).refused(2, &[recipe, "docs/switching.md", "nothing was imported"]);
+        }
+    }
+    assert_eq!(agent.run(&["list"]).ok().stdout, "");
+
+    assert_eq!(import(&["--key", "key", "--force"], CONSUL_DUMP).ok().stderr, "");
+    assert!(agent.run(&["get", "app/port"]).ok().stdout.contains("ODA4MA=="));
 }

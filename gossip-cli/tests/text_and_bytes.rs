@@ -76,24 +76,24 @@ fn values_of_all_types_come_back_from_an_export() {
 }
 
 #[test]
-fn a_file_of_the_released_version_is_read_as_it_was() {
+fn a_file_of_the_released_version_is_read_and_written_again() {
     let site = Site::new();
     let agent = site.start("a", &[]);
-    // That version exported this file. `expected` holds the values that it imported from the file.
+    // That version exported this file. It would import `b` with its quotes, and the other values like this one.
     let file = concat!(
         "{\n  \"a\": {\"x\":[1,2.50]},\n  \"b\": \"5\",\n  \"c\": 1234e56,\n  \"d\": \" 5x\",\n  \"e\": \"\",\n",
         "  \"f\": {\"$gossip\": {\"type\":\"register\",\"value\":\"{\\\"$gossip\\\":1}\"}},\n",
         "  \"g\": {\"$gossip\": {\"type\":\"counter\",\"value\":-5}},\n  \"h\": \"1e999\"\n}\n"
     );
     agent.run(&["import", &site.file("old.json", file)]).ok();
-    let expected = ["{\"x\":[1,2.50]}", "\"5\"", "1234e56", " 5x", "", "{\"$gossip\":1}", "-5", "1e999"];
+    let expected = ["{\"x\":[1,2.50]}", "5", "1234e56", " 5x", "", "{\"$gossip\":1}", "-5", "1e999"];
     for (key, value) in ["a", "b", "c", "d", "e", "f", "g", "h"].iter().zip(expected) {
         assert_eq!(agent.run(&["get", "--raw", key]).ok().stdout, value, "{key}");
     }
     // JSON tools would change the numbers of these two values, so an export now wraps them.
     let wrapped = |text: &str| format!("{{\"$gossip\": {}}}", json!({ "type": "register", "value": text }));
     let file = [expected[0], expected[2]].iter().fold(file.to_owned(), |file, text| file.replace(text, &wrapped(text)));
-    assert_eq!(agent.run(&["export"]).ok().stdout, file);
+    assert_eq!(agent.run(&["export"]).ok().stdout, file.replace("\"5\"", "5"));
 }
 
 /// Reads and writes JSON as `jq` does: numbers are floats, and strings get their usual escapes.
@@ -113,8 +113,9 @@ fn through_a_tool(value: Value) -> Value {
 fn an_export_survives_a_json_tool() {
     let site = Site::new();
     let (agent, other) = (site.start("a", &[]), site.start("b", &[]));
-    let plain = ["8080", "-0.25", "9007199254740992", r#"{"a":[1,true,"\"\n"],"b":{"a":null}}"#, r#""5""#];
-    let changed = ["1234e56", "1.0", "1.10", "-0", "9007199254740993", "0.00001", "[1E2]", r#"["\/"]"#, r#""\u0035""#];
+    let plain = ["8080", "-0.25", "9007199254740992", r#"{"a":[1,true,"\"\n"],"b":{"a":null}}"#];
+    let changed =
+        [r#""5""#, "1234e56", "1.0", "1.10", "-0", "9007199254740993", "0.00001", "[1E2]", r#"["\/"]"#, r#""\u0035""#];
     let texts = plain.iter().chain(&changed).chain(&[r#"{"a":1,"b":{},"a":2}"#, "[\"\x7f\"]"]);
     let file: Value = texts.map(|text| (*text, json!({ "$gossip": { "type": "register", "value": text } }))).collect();
     agent.run_with_input(&["import", "-"], file.to_string()).ok();
@@ -128,17 +129,15 @@ fn an_export_survives_a_json_tool() {
 }
 
 #[test]
-fn an_import_names_the_option_for_plain_strings_when_it_keeps_quotes() {
+fn a_string_is_imported_as_its_text() {
     let site = Site::new();
     let agent = site.start("a", &[]);
     let file = r#"{"zip": "10115", "on": "true", "city": "Berlin", "port": 80, "list": ["1"], "quoted": "\"x\""}"#;
     let values = || ["zip", "on", "city", "port", "list", "quoted"].map(|key| agent.run(&["get", "--raw", key]).stdout);
-    let said = agent.run_with_input(&["import", "-"], file).ok().stderr;
-    assert!(said.contains("\"zip\" keeps its quotes") && said.contains("2 more; --plain-strings"), "{said}");
-    assert_eq!(values(), ["\"10115\"", "\"true\"", "Berlin", "80", "[\"1\"]", r#""\"x\"""#]);
-    assert_eq!(agent.run_with_input(&["import", "-", "--plain-strings"], file).ok().stderr, "");
-    assert_eq!(values(), ["10115", "true", "Berlin", "80", "[\"1\"]", "\"x\""]);
-    assert_eq!(agent.run_with_input(&["import", "-"], r#"{"city": "Berlin", "port": 80}"#).ok().stderr, "");
+    for args in [&["import", "-"][..], &["import", "-", "--plain-strings"]] {
+        assert_eq!(agent.run_with_input(args, file).ok().stderr, "");
+        assert_eq!(values(), ["10115", "true", "Berlin", "80", "[\"1\"]", "\"x\""]);
+    }
 }
 
 #[test]

@@ -56,6 +56,23 @@ class DataTest(Case):
         await eventually(is_gone)
         self.assertEqual(await a.increment("requests"), 1)
 
+    async def test_an_increment_of_an_expiring_counter_needs_a_ttl_or_never(self) -> None:
+        a = await self.member("a")
+        await a.increment("requests", expires=3600)
+        with self.assertRaisesRegex(Error, "has a TTL"):
+            await a.increment("requests")
+        self.assertEqual(await a.increment("requests", expires="never"), 2)
+        self.assertEqual(await a.increment("requests"), 3)
+
+    async def test_an_update_with_an_unwritable_key_writes_nothing(self) -> None:
+        a, _b = await self.pair()
+        # The larger update takes several requests.
+        for count in (1, 1500):
+            for key in ("@b/port", "@a/work"):
+                with self.assertRaisesRegex(InvalidInput, key):
+                    await a.update({f"k/{number}": number for number in range(count)} | {key: 80})
+                self.assertEqual(await a.items("k/"), {})
+
     async def test_a_kind_decides_how_a_value_is_read(self) -> None:
         a = await self.member("a")
         await a.set("k", b"[1]")

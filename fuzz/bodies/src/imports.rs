@@ -10,16 +10,18 @@ pub fn imports(bytes: &[u8]) {
     let Ok(text) = str::from_utf8(bytes) else { return };
     for key in [None, Some("k")] {
         let imported = match entries::parse(text, key, "FILE") {
-            Ok(parsed) => parsed.entries,
+            Ok(parsed) => parsed,
             Err(error) => {
                 assert!(error.message.starts_with("FILE"), "{}", error.message);
                 continue;
             }
         };
         let mut writer = Writer::default();
-        let written = imported.iter().map(|(key, value)| writer.entry(key, value).expect("it can be exported"));
+        let written = imported.entries.iter().map(|(key, value)| {
+            writer.entry(key, value, imported.deadlines.get(key).copied()).expect("it can be exported")
+        });
         let export = written.collect::<String>() + writer.end();
         let again = entries::parse(&export, None, "FILE").expect("an export can be imported");
-        assert_eq!(again.entries, imported, "{export}");
+        assert_eq!(again, imported, "{export}");
     }
 }

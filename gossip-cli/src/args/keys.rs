@@ -110,14 +110,13 @@ Examples:
   gossip import services.json                 an object: each field becomes a key
   gossip import catalogue.json --key name     an array: the field `name` of each element is its key
   gossip import log.jsonl --key id            JSON Lines: the field `id` of each line is its key
-  gossip import zips.json --plain-strings     \"10115\" becomes 10115
   gossip import --sample                      the built-in catalogue
 
-In the file, 8080 means the text 8080, \"hello\" means hello, and \"8080\" means the text with its quotes,
-unless --plain-strings is given.
+A string is stored as its text, and any other value as its JSON, so both 8080 and \"8080\" store 8080.
 Bytes, counters, sets and other types are written as by `gossip export`, such as
 {\"$gossip\": {\"type\": \"counter\", \"value\": 5}}. They replace everything in the key.
-Convert a dump from Consul or etcd first, as docs/switching.md shows.
+An entry with `expires_at` expires at that time, and is skipped if the time has passed.
+Dumps from Consul and etcd are refused; convert them first, as docs/switching.md shows.
 
 The whole file is validated first. If it contains an error, nothing is imported. A member imports its own keys, which
 are written as @NAME/KEY, and skips those of other members.";
@@ -130,7 +129,8 @@ Examples:
 Text that is valid JSON is written as that JSON, other text as a string. Values that an import would not restore byte
 for byte, including after `jq .`, and counters, sets and other types, are written as {\"$gossip\": {\"type\",
 \"value\"}}. Sketches are skipped, and their number is printed on standard error. If a key has several values, only the
-one that `gossip get` shows is exported. TTLs are not exported. Ephemeral keys (--expires run) are skipped.";
+one that `gossip get` shows is exported. A key with a TTL is wrapped too, with its deadline in `expires_at`, as a Unix
+time in milliseconds. Ephemeral keys (--expires run) are skipped.";
 const DIFF_EXAMPLES: &str = "\
 Examples:
   gossip diff web-2
@@ -387,12 +387,15 @@ pub(crate) struct ImportArgs {
     /// Write the entries as this member's own keys
     #[arg(long)]
     pub(crate) own: bool,
-    /// TTL of the entries: a time such as 10s, or `run` for own keys that last as long as the agent's process. Default:
-    /// never
+    /// TTL of the entries: a time such as 10s, `never`, or `run` for own keys that last as long as the agent's process.
+    /// Default: the deadlines in the file
     #[arg(long, value_name = "TIME", value_parser = lifetime)]
     pub(crate) expires: Option<Duration>,
-    /// Store every string without its quotes, including "8080" and "true". For files that `gossip export` did not write
-    #[arg(long)]
+    /// Import the file even if it looks like a dump from Consul or etcd
+    #[arg(long, conflicts_with = "sample")]
+    pub(crate) force: bool,
+    /// Has no effect, because every string is stored as its text
+    #[arg(long, hide = true)]
     pub(crate) plain_strings: bool,
     /// Maximum file size. The import needs several times as much memory
     #[arg(long, value_name = "BYTES", default_value_t = crate::entries::MAX_FILE)]

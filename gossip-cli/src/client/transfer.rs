@@ -1,6 +1,7 @@
 //! Commands `import` and `export`.
 
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 use gossip_api::current::{self as api, ImportKeys, ImportOutcome, Imported, ListKeys, Typed, Value, ValueType};
 use serde_json::json;
@@ -9,7 +10,7 @@ use super::http::Client;
 use super::status::has_partial_view;
 use crate::args::{ExportArgs, ImportArgs};
 use crate::change::{Both, Change, Edit, Stored};
-use crate::entries::{self, Entry, Parsed, Writer};
+use crate::entries::{self, Parsed, Writer};
 use crate::exit::Failure;
 use crate::input::Input;
 use crate::{catalogue, output, textfile};
@@ -18,9 +19,8 @@ use crate::{catalogue, output, textfile};
 const REQUEST: usize = 1 << 20;
 
 pub(super) async fn import(client: &Client, args: &ImportArgs, json: bool) -> Result<(), Failure> {
-    let mut parsed = read(args).map_err(|failure| failure.suffixed("; nothing was imported"))?;
-    let warning = unquote(&mut parsed, args);
-    let mut requests = requests(parsed.entries, args.own, args.expires.map(api::millis));
+    let parsed = read(args).map_err(|failure| failure.suffixed("; nothing was imported"))?;
+    let mut requests = requests(parsed, args.own, args.expires.map(api::millis));
     if requests.len() > 1 {
         // All requests are checked before the first one writes anything.
         let mut before = 0;
@@ -39,7 +39,6 @@ pub(super) async fn import(client: &Client, args: &ImportArgs, json: bool) -> Re
             total = sum(total, more);
         }
     }
-    warning.as_deref().into_iter().for_each(output::warn);
     show(&total, json)
 }
 
@@ -47,44 +46,33 @@ pub(super) async fn import(client: &Client, args: &ImportArgs, json: bool) -> Re
 fn read(args: &ImportArgs) -> Result<Parsed, Failure> {
     let Some(file) = &args.file else {
         let entries = catalogue::sample()?.into_iter().map(|(key, text)| (key, Stored::Text(text))).collect();
-        return Ok(Parsed { entries, quoted: Vec::new() });
+        return Ok(Parsed { entries, deadlines: BTreeMap::new() });
     };
     let input = Input::file_or_stdin(file)?;
     let name = input.name.clone();
     let text = textfile::read_from(input, args.max_bytes, "an import (see --max-bytes)")?;
-    let parsed = entries::parse(&text, args.key.as_deref(), &name);
-    let Some(warning) = entries::foreign_dump_warning(&text) else { return parsed };
-    // The warning comes first, because the agent may reject the entries for a less helpful reason.
-    parsed.inspect(|_| output::warn(&warning)).map_err(|failure| failure.hint(warning))
-}
-
-/// Removes the quotes of strings that hold JSON, or returns the warning that they stay.
-fn unquote(Parsed { entries, quoted }: &mut Parsed, args: &ImportArgs) -> Option<String> {
-    if args.plain_strings {
-        quoted.drain(..).for_each(|(at, text)| entries[at].1 = Stored::Text(text));
+    if !args.force {
+        entries::refuse_foreign_dump(&text, &name)?;
     }
-    let (key, count) = (&entries[quoted.first()?.0].0, quoted.len());
-    let more = if count > 1 { format!(", and the same applies to {} more", count - 1) } else { String::new() };
-    Some(format!(
-        "the value of {key:?} keeps its quotes because it would be valid JSON without \
-         them{more}; --plain-strings removes the quotes"
-    ))
+    entries::parse(&text, args.key.as_deref(), &name)
 }
 
 /// Divides the entries among requests by the length of their JSON.
-fn requests(entries: Vec<Entry>, own: bool, expires_ms: Option<u64>) -> Vec<ImportKeys> {
+fn requests(Parsed { entries, mut deadlines }: Parsed, own: bool, expires_ms: Option<u64>) -> Vec<ImportKeys> {
     let empty = || filled!(ImportKeys { own, expires_ms });
     let (mut requests, mut last, mut len) = (Vec::new(), empty(), 0);
     let mut json = Vec::new();
     for entry in entries {
         json.clear();
-        let more = serde_json::to_writer(&mut json, &entry).map_or(0, |()| json.len() + 1);
+        let deadline = deadlines.remove_entry(&entry.0);
+        let more = serde_json::to_writer(&mut json, &(&entry, &deadline)).map_or(0, |()| json.len() + 1);
         if len > 0 && len + more > REQUEST {
             requests.push(std::mem::replace(&mut last, empty()));
             len = 0;
         }
         len += more;
         last.entries.push(entry);
+        last.expires_at.extend(deadline);
     }
     requests.push(last);
     requests
@@ -138,7 +126,7 @@ pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Fai
     if only_own || args.all && args.prefix.is_empty() {
         let mut entries = client.list(&keys(if only_own { &args.prefix } else { "@" })).await?;
         while let Some(entry) = entries.next().await? {
-            own.insert(entry.key.clone(), entry);
+            own.insert(entry.key.clone(), Listed::now(entry));
         }
     }
     if !only_own {
@@ -147,7 +135,7 @@ pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Fai
             while let Some(first) = own.first_entry().filter(|first| *first.key() < entry.key) {
                 out.write(&first.remove())?;
             }
-            out.write(&entry)?;
+            out.write(&Listed::now(entry))?;
         }
     }
     own.values().try_for_each(|entry| out.write(entry))?;
@@ -156,6 +144,21 @@ pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Fai
         output::note("agreed keys are not exported; use `gossip snapshot save` to include them");
     }
     Ok(())
+}
+
+/// An entry of the agent's list, with its remaining TTL converted to a deadline.
+struct Listed {
+    entry: api::Entry,
+    /// Unix time in milliseconds.
+    expires_at: Option<u64>,
+}
+
+impl Listed {
+    /// Takes an entry that has just been received.
+    fn now(entry: api::Entry) -> Self {
+        let unix_ms = || SystemTime::UNIX_EPOCH.elapsed().map_or(0, api::millis);
+        Self { expires_at: entry.expires_ms.map(|remaining| unix_ms().saturating_add(remaining)), entry }
+    }
 }
 
 /// Export file that is being written to standard output.
@@ -169,13 +172,13 @@ struct Export {
 }
 
 impl Export {
-    fn write(&mut self, entry: &api::Entry) -> Result<(), Failure> {
+    fn write(&mut self, Listed { entry, expires_at }: &Listed) -> Result<(), Failure> {
         if entry.key_hex.is_some() {
             self.no_texts += 1;
         } else if entry.expires_ms == Some(api::THIS_RUN_MS) {
             self.keys_of_runs += 1;
         } else if let Some(value) = stored(&entry.content) {
-            self.out.write(&self.writer.entry(&entry.key, &value)?)?;
+            self.out.write(&self.writer.entry(&entry.key, &value, *expires_at)?)?;
         } else {
             self.sketches += 1;
         }
@@ -247,9 +250,12 @@ mod tests {
     #[test]
     fn an_import_is_cut_into_requests_between_entries() {
         let entry = |key: &str| (key.to_string(), Stored::Text("x".repeat(REQUEST / 3)));
-        let sizes = |entries| requests(entries, false, None).iter().map(|it| it.entries.len()).collect::<Vec<_>>();
-        assert_eq!(sizes(["a", "b", "c", "d"].map(entry).into()), [2, 2]);
-        assert_eq!(sizes(Vec::new()), [0]);
+        let sizes = |parsed| -> Vec<_> {
+            requests(parsed, false, None).iter().map(|it| (it.entries.len(), it.expires_at.len())).collect()
+        };
+        let parsed = Parsed { entries: ["a", "b", "c", "d"].map(entry).into(), deadlines: [("c".into(), 1)].into() };
+        assert_eq!(sizes(parsed), [(2, 0), (2, 1)]);
+        assert_eq!(sizes(Parsed::default()), [(0, 0)]);
     }
 
     #[test]

@@ -66,13 +66,21 @@ class Keys(Session):
         await self.api.call("PUT /v1/key", key=key, own=own, **fields)
 
     async def update(self, values: Mapping[str, object]) -> None:
-        """Writes multiple keys in batches."""
+        """Writes multiple keys in batches.
+
+        All keys are checked first. If one cannot be written, such as another member's own key, nothing is.
+        """
         fields = ((key, to_field("value", encode(value))) for key, value in values.items())
         entries = (
             ((key, it.get("value", [{"type": "register", **it}])), len(key) + len(*it.values())) for key, it in fields
         )
-        for batch in batches(entries):
-            await self.api.call("POST /v1/keys", entries=batch)
+        requests = list(batches(entries))
+        if len(requests) > 1:
+            new_keys = 0
+            for batch in requests:
+                new_keys = (await self.api.call("POST /v1/keys", entries=batch, strict=True, check=new_keys))["new"]
+        for batch in requests:
+            await self.api.call("POST /v1/keys", entries=batch, strict=True)
 
     async def increment(self, key: str, amount: int = 1, *, expires: float | Literal["never"] | None = None) -> int:
         """Increments a counter that members can update concurrently. Returns its value in the local replica.

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
+use crate::exit::Failure;
+
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
 /// The fields of an entry from `consul kv export`.
@@ -16,23 +18,31 @@ const ETCD_ENTRY: &[&str] = &["key", "create_revision", "mod_revision"];
 /// The fields of the `header` of etcd's responses.
 const ETCD_HEADER: &[&str] = &["cluster_id", "member_id", "revision"];
 
-/// Returns a warning if the text looks like a dump of Consul or etcd, judging by its first object.
-pub fn foreign_dump_warning(text: &str) -> Option<String> {
+/// Fails if the text looks like a dump of Consul or etcd. The error message begins with `file`.
+pub fn refuse_foreign_dump(text: &str, file: &str) -> Result<(), Failure> {
+    let Some(system) = source_of_dump(text) else { return Ok(()) };
+    let message = format!(
+        "{file}: this looks like a dump from {system}, so an import would store metadata and base64 text instead of \
+         your values"
+    );
+    Err(Failure::input(message).hint(format!(
+        "convert it first, as \"From {system}\" in docs/switching.md shows; --force imports the file as it is"
+    )))
+}
+
+/// Returns the name of the system that wrote the text, judging by its first object.
+fn source_of_dump(text: &str) -> Option<&'static str> {
     let text = text.trim_start();
     let first = first_object(text.strip_prefix('[').unwrap_or(text))?;
     let header = first.get("header").and_then(|header| first_object(header.get()));
 
-    let system = if has_fields(&first, CONSUL_ENTRY) || has_fields(&first, CONSUL_API_ENTRY) {
-        "Consul"
+    if has_fields(&first, CONSUL_ENTRY) || has_fields(&first, CONSUL_API_ENTRY) {
+        Some("Consul")
     } else if has_fields(&first, ETCD_ENTRY) || header.is_some_and(|header| has_fields(&header, ETCD_HEADER)) {
-        "etcd"
+        Some("etcd")
     } else {
-        return None;
-    };
-    Some(format!(
-        "this looks like a dump from {system}, and importing it stores metadata and base64 text instead of your \
-         values; convert it first, as \"From {system}\" in docs/switching.md shows"
-    ))
+        None
+    }
 }
 
 fn first_object(text: &str) -> Option<Object<'_>> {
@@ -56,12 +66,15 @@ mod tests {
             (r#"{"count":0,"header":{"cluster_id":"1","member_id":"2","revision":"3"}}"#, "From etcd"),
             (r#"[{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1}]"#, "From etcd"),
         ] {
-            assert!(foreign_dump_warning(text).is_some_and(|warning| warning.contains(section)), "{text}");
+            assert!(
+                refuse_foreign_dump(text, "f").unwrap_err().hint.is_some_and(|hint| hint.contains(section)),
+                "{text}"
+            );
         }
     }
 
     #[test]
-    fn files_with_similar_names_get_no_warning() {
+    fn files_with_similar_names_are_accepted() {
         for text in [
             r#"[{"key": "a", "value": "YQ=="}]"#,
             r#"{"header": {"title": "a"}, "kvs": [], "count": 0}"#,
@@ -70,7 +83,7 @@ mod tests {
             "[1]",
             "",
         ] {
-            assert_eq!(foreign_dump_warning(text), None, "{text}");
+            assert_eq!(refuse_foreign_dump(text, "f"), Ok(()), "{text}");
         }
     }
 }

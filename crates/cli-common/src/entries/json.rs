@@ -4,13 +4,25 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::change::Change;
+
 /// A `{"$gossip": ...}` wrapper for a value that would not round-trip as plain JSON.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Marked<'a> {
-    /// One change, or an array of changes.
+    /// One [`Part`], or an array of them.
     #[serde(borrow, rename = "$gossip")]
     pub(super) value: &'a RawValue,
+}
+
+/// A change inside a wrapper, with the deadline of its key.
+#[derive(Deserialize)]
+#[serde(expecting = "an object with `type` and `value`")]
+pub(super) struct Part {
+    #[serde(flatten)]
+    pub(super) change: Change,
+    /// Unix time in milliseconds.
+    pub(super) expires_at: Option<u64>,
 }
 
 /// Returns true for an object whose only field is `$gossip`.

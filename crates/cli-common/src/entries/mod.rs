@@ -1,8 +1,9 @@
 //! JSON files of keys and values, which `export` writes and `import` reads.
 //!
-//! **Text that is valid JSON is written as that JSON, all other text as a string.** So `8080` is a number in the file,
-//! `hello` is `"hello"`, and `"8080"` in the file is the text with its quotes. A value that this rule would not restore
-//! byte for byte, also after a pass through `jq .`, is wrapped in a marked object: see [`MARK`](crate::change::MARK).
+//! **A string in a file stands for its text, and any other value for its JSON.** So both `8080` and `"8080"` mean the
+//! text 8080. An export writes text that is valid JSON as that JSON, and all other text as a string. A value that this
+//! would not restore byte for byte, also after a pass through `jq .`, is wrapped in a marked object: see
+//! [`MARK`](crate::change::MARK). So is a value with a deadline.
 
 mod foreign;
 mod json;
@@ -10,7 +11,7 @@ mod read;
 mod stable;
 mod write;
 
-pub use foreign::foreign_dump_warning;
+pub use foreign::refuse_foreign_dump;
 pub use read::{Entry, Parsed, parse};
 pub use write::Writer;
 
@@ -30,7 +31,7 @@ mod tests {
 
     fn written(entries: &[Entry]) -> String {
         let mut writer = Writer::default();
-        let mut out: String = entries.iter().map(|(key, value)| writer.entry(key, value).unwrap()).collect();
+        let mut out: String = entries.iter().map(|(key, value)| writer.entry(key, value, None).unwrap()).collect();
         out.push_str(writer.end());
         out
     }
@@ -41,8 +42,8 @@ mod tests {
 
     #[test]
     fn what_was_imported_comes_out_equal() {
-        let text = r#"{"a": "plain", "b": "5", "c": 5, "d": {"x": [1, 2.5, -9007199254740992]}, "e": null,
-            "f": "", "g": "\"quoted\"", "h": " true ", "i": "grün \u00e9 \n", "j": true, "k": 0.001}"#;
+        let text = r#"{"a": "plain", "b": "5x", "c": 5, "d": {"x": [1, 2.5, -9007199254740992]}, "e": null,
+            "f": "", "g": "\"half", "h": " yes ", "i": "grün \u00e9 \n", "j": true, "k": 0.001}"#;
         let exported = written(&read(text));
         assert_eq!(serde_json::from_str::<Value>(&exported).unwrap(), serde_json::from_str::<Value>(text).unwrap());
         assert_eq!(written(&read(&exported)), exported);
@@ -101,6 +102,22 @@ mod tests {
             written(&[("a".into(), stored("{\"x\":[1]}")), ("b".into(), stored("x")), ("c".into(), stored("81"))]);
         assert_eq!(file, "{\n  \"a\": {\"x\":[1]},\n  \"b\": \"x\",\n  \"c\": 81\n}\n");
         assert_eq!(written(&[]), "{}\n");
+    }
+
+    #[test]
+    fn a_deadline_comes_back_with_a_value_of_any_form() {
+        for value in [
+            stored("plain"),
+            stored("5"),
+            Stored::Typed(vec![Change::Counter(5)]),
+            Stored::Typed(vec![Change::Counter(5), Change::Flag(true)]),
+        ] {
+            let mut writer = Writer::default();
+            let file = writer.entry("k", &value, Some(1_800_000_000_000)).unwrap() + writer.end();
+            let parsed = parse(&file, None, "f.json").unwrap();
+            assert_eq!(parsed.entries, [("k".into(), value)], "{file}");
+            assert_eq!(parsed.deadlines, [("k".into(), 1_800_000_000_000)].into(), "{file}");
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::json::{Marked, compact, is_json, is_marked};
+use super::json::{Marked, Part, compact, is_marked};
 use crate::change::{Change, Stored};
 use crate::exit::Failure;
 
@@ -16,11 +16,11 @@ use crate::exit::Failure;
 pub type Entry = (String, Stored);
 
 /// The content of a file.
-#[derive(Debug)]
+#[derive(Debug, Default, PartialEq)]
 pub struct Parsed {
     pub entries: Vec<Entry>,
-    /// The strings that keep their quotes, because they hold JSON: the index of the entry, and the text without quotes.
-    pub quoted: Vec<(usize, String)>,
+    /// The deadlines of the keys that expire, as Unix times in milliseconds.
+    pub deadlines: BTreeMap<String, u64>,
 }
 
 const WANTED: &str =
@@ -35,11 +35,14 @@ pub fn parse(text: &str, key: Option<&str>, file: &str) -> Result<Parsed, Failur
         None => document.fields()?,
     };
     document.refuse_duplicates(&found)?;
-    let strings = found.iter().enumerate().filter(|(_, (_, raw))| raw.get().starts_with('"'));
-    let quoted = strings.filter_map(|(at, (_, raw))| Some((at, serde_json::from_str::<String>(raw.get()).ok()?)));
-    let quoted = quoted.filter(|(_, text)| is_json(text)).collect();
-    let entries = found.into_iter().map(|(key, raw)| Ok((key, document.stored(raw)?)));
-    Ok(Parsed { entries: entries.collect::<Result<_, Failure>>()?, quoted })
+
+    let mut parsed = Parsed::default();
+    for (key, raw) in found {
+        let (value, expires_at) = document.stored(raw)?;
+        parsed.deadlines.extend(expires_at.map(|at| (key.clone(), at)));
+        parsed.entries.push((key, value));
+    }
+    Ok(parsed)
 }
 
 /// Text of a file, and the file's name for error messages.
@@ -136,26 +139,34 @@ impl<'a> Document<'a> {
         Ok(())
     }
 
-    fn stored(&self, raw: &'a RawValue) -> Result<Stored, Failure> {
+    /// Returns the value of an entry, and its deadline.
+    fn stored(&self, raw: &'a RawValue) -> Result<(Stored, Option<u64>), Failure> {
         // `RawValue` checks only the syntax. Parsing as `Value` also refuses values that could not be exported.
         match self.read::<Value>(raw.get())? {
-            Value::String(text) if !is_json(&text) => Ok(Stored::Text(text)),
-            Value::Object(_) if is_marked(raw.get()) => {
-                let value = self.read::<Marked<'a>>(raw.get())?.value;
-                let is_list = value.get().starts_with('[');
-                let changes: Vec<Change> =
-                    if is_list { self.read(value.get())? } else { vec![self.read(value.get())?] };
-                Ok(match <[Change; 1]>::try_from(changes) {
-                    Ok([Change::Register(bytes)]) => match String::from_utf8(bytes.into()) {
-                        Ok(text) => Stored::Text(text),
-                        Err(error) => Stored::Typed(vec![Change::Register(error.into_bytes().into())]),
-                    },
-                    Ok(change) => Stored::Typed(change.into()),
-                    Err(changes) => Stored::Typed(changes),
-                })
-            }
-            _ => Ok(Stored::Text(compact(raw.get()))),
+            Value::String(text) => Ok((Stored::Text(text), None)),
+            Value::Object(_) if is_marked(raw.get()) => self.unwrapped(self.read::<Marked<'a>>(raw.get())?.value.get()),
+            _ => Ok((Stored::Text(compact(raw.get())), None)),
         }
+    }
+
+    /// Like [`Self::stored`], for the content of a wrapper.
+    fn unwrapped(&self, json: &'a str) -> Result<(Stored, Option<u64>), Failure> {
+        let parts: Vec<Part> = if json.starts_with('[') { self.read(json)? } else { vec![self.read(json)?] };
+        let expires_at = parts.first().and_then(|part| part.expires_at);
+        if parts.iter().any(|part| part.expires_at != expires_at) {
+            return Err(self.error_at(json, "all values of a key must have the same `expires_at`"));
+        }
+
+        let changes: Vec<Change> = parts.into_iter().map(|part| part.change).collect();
+        let value = match <[Change; 1]>::try_from(changes) {
+            Ok([Change::Register(bytes)]) => match String::from_utf8(bytes.into()) {
+                Ok(text) => Stored::Text(text),
+                Err(error) => Stored::Typed(vec![Change::Register(error.into_bytes().into())]),
+            },
+            Ok(change) => Stored::Typed(change.into()),
+            Err(changes) => Stored::Typed(changes),
+        };
+        Ok((value, expires_at))
     }
 
     fn read<T: Deserialize<'a>>(&self, part: &'a str) -> Result<T, Failure> {
@@ -255,6 +266,25 @@ mod tests {
         let entries = object("{\"a\": \"plain\", \"b\": {\n \"x\": \"1 \\\" 2\"}}").unwrap();
         assert_eq!(entries[0].1, stored("plain"));
         assert_eq!(entries[1].1, stored(r#"{"x":"1 \" 2"}"#));
+    }
+
+    #[test]
+    fn a_string_is_its_text_even_if_that_is_json() {
+        let entries = object(r#"{"a": "10115", "b": "true", "c": "\"x\"", "d": " [1, 2]"}"#).unwrap();
+        let values: Vec<Stored> = entries.into_iter().map(|(_, value)| value).collect();
+        assert_eq!(values, ["10115", "true", "\"x\"", " [1, 2]"].map(stored));
+    }
+
+    #[test]
+    fn an_invalid_misspelt_or_ambiguous_deadline_is_refused() {
+        for parts in [
+            r#"{"type": "flag", "value": true, "expires_at": "soon"}"#,
+            r#"{"type": "flag", "value": true, "expires": 5}"#,
+            r#"[{"type": "flag", "value": true, "expires_at": 5}, {"type": "max", "value": 1}]"#,
+        ] {
+            let message = message(object(&format!(r#"{{"k": {{"$gossip": {parts}}}}}"#)));
+            assert!(message.starts_with("f.json: line 1"), "{message}");
+        }
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The key-value store: reading, writing, listing, watching and comparing keys.
 
+use std::collections::BTreeMap;
+
 use super::values::Typed;
 use crate::change::{Change, Stored};
 use crate::http::codec::whole;
@@ -155,8 +157,14 @@ bodies! {
     #[non_exhaustive]
     pub struct ImportKeys {
         /// Keys, each with the text or the typed values that replace everything in it. A key is shared, or @NAME/KEY for
-        /// an own key. Own keys of other members are left out.
+        /// an own key. Own keys of other members, internal keys and expired entries are left out.
         pub entries: Vec<(String, Stored)>,
+        /// Deadlines of individual entries, by key, as Unix times in milliseconds. `expires_ms` overrides them.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub expires_at: BTreeMap<String, u64>,
+        /// Fail without writing if an entry would be left out.
+        #[serde(default)]
+        pub strict: bool,
         /// Write the entries as this member's own keys.
         #[serde(default)]
         pub own: bool,
@@ -188,7 +196,7 @@ bodies! {
 /// An empty change of a map, so that [`ChangeKey`] has a default like all requests.
 impl Default for Change {
     fn default() -> Self {
-        Self::Map(std::collections::BTreeMap::new())
+        Self::Map(BTreeMap::new())
     }
 }
 

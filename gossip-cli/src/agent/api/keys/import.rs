@@ -1,7 +1,8 @@
 //! Writes many keys in one request.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use gossip_api::current::{ImportKeys, ImportOutcome, Imported, THIS_RUN_MS};
 use gossip_core::kv::{KvError, KvMut, Scope, StoredKey, Version, WriteOptions};
@@ -27,9 +28,12 @@ struct Entry {
     key: String,
     len: usize,
     values: Vec<Change>,
+    /// The entry's deadline, as a Unix time in milliseconds.
+    expires_at: Option<u64>,
 }
 
-/// The entries to write, and the number of those left out because this member cannot write them.
+/// The entries to write, and the number of those left out because they have expired or this member cannot write
+/// them.
 #[derive(Default)]
 struct Sorted {
     entries: Vec<Entry>,
@@ -40,11 +44,18 @@ struct Sorted {
 
 /// Writes many keys. Every error that can be found beforehand is reported before the first write.
 pub(crate) async fn import(state: &State, request: ImportKeys) -> Result<ImportOutcome, ApiError> {
-    let ImportKeys { entries, own, check: before, expires_ms, .. } = request;
+    let ImportKeys { entries, mut expires_at, strict, own, check: before, expires_ms, .. } = request;
     let nothing = |error: ApiError| error.prefixed("nothing was imported: ");
     let count = entries.len();
+    if expires_ms.is_some() {
+        expires_at.clear();
+    }
     let Sorted { entries, left_out, why } =
-        run_blocking_if_many(count, || sort(state, entries, own)).map_err(nothing)?;
+        run_blocking_if_many(count, || sort(state, entries, &expires_at, own)).map_err(nothing)?;
+    if strict && let Some(why) = &why {
+        return Err(nothing(ApiError::input(why.clone()).hint("remove that key, and write the others again")));
+    }
+
     let options = WriteOptions { expires: read_lifetime(expires_ms).map_err(nothing)?, ..WriteOptions::default() };
     if expires_ms == Some(THIS_RUN_MS)
         && let Some(shared) = entries.iter().find(|entry| entry.scope == Scope::Shared)
@@ -67,11 +78,20 @@ pub(crate) async fn import(state: &State, request: ImportKeys) -> Result<ImportO
 
 /// Finds the place of each key in the store. `@NAME/KEY` is an own key of the member NAME, even with `own`. Other
 /// members' own keys are left out, since only they can import them.
-fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sorted, ApiError> {
+fn sort(
+    state: &State,
+    entries: Vec<(String, Stored)>,
+    deadlines: &BTreeMap<String, u64>,
+    own: bool,
+) -> Result<Sorted, ApiError> {
+    check_deadlines(&entries, deadlines)?;
+    let unix_ms = state.handle.inspect(|node, now| node.wall_clock(now));
+
     let mut sorted = Sorted::default();
     for (shown, value) in entries {
         let (scope, key) = keyname::parse(&shown, own && !shown.starts_with('@'), state.me)?;
         let (key, len, values) = (key.to_string(), value.len(), value.into_changes());
+        let expires_at = deadlines.get(&shown).copied();
         let why = match scope {
             _ if is_hidden(scope, key.as_bytes()) => {
                 Some(format!("{shown:?} is an internal key, which is managed automatically"))
@@ -86,13 +106,14 @@ fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sort
             _ if gossip_member::is_overwritten_key(scope, key.as_bytes()) => {
                 Some(format!("{shown:?} lists the skills of this member's workers and is managed automatically"))
             }
+            _ if expires_at.is_some_and(|at| at <= unix_ms) => Some(format!("{shown:?} has expired")),
             _ => values.iter().find_map(|value| value.check().err()).map(|why| format!("{shown:?}: {why}")),
         };
         if why.is_some() {
             sorted.left_out += 1;
             sorted.why = sorted.why.or(why);
         } else {
-            sorted.entries.push(Entry { shown, scope, key, len, values });
+            sorted.entries.push(Entry { shown, scope, key, len, values, expires_at });
         }
     }
     if own {
@@ -105,6 +126,17 @@ fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sort
         }
     }
     Ok(sorted)
+}
+
+/// Rejects a deadline without an entry, because a misspelt key would make its entry permanent.
+fn check_deadlines(entries: &[(String, Stored)], deadlines: &BTreeMap<String, u64>) -> Result<(), ApiError> {
+    let matched: BTreeSet<&String> =
+        entries.iter().map(|(key, _)| key).filter(|key| deadlines.contains_key(*key)).collect();
+    match deadlines.keys().find(|key| !matched.contains(key)) {
+        Some(key) => Err(ApiError::input(format!("`expires_at` has the key {key:?}, but `entries` does not"))
+            .hint("spell each key the same way in both fields")),
+        None => Ok(()),
+    }
 }
 
 /// Whether the owner of the keys in this scope is, or was, a member.
@@ -169,12 +201,14 @@ impl Entry {
     }
 
     fn write(&self, node: &mut Node<SocketAddr>, now: Instant, options: &WriteOptions) -> Result<Version, KvError> {
+        let remaining = self.expires_at.map(|at| Duration::from_millis(at.saturating_sub(node.wall_clock(now))));
+        let options = WriteOptions { expires: remaining.or(options.expires), ..*options };
         let (mut kv, key) = (node.kv_mut(now), self.key.as_bytes());
         if let [Change::Register(value)] = &self.values[..] {
-            return kv.set_with(self.scope, key, value.as_ref(), options);
+            return kv.set_with(self.scope, key, value.as_ref(), &options);
         }
         // An import replaces the key, including its TTL.
-        let options = WriteOptions { expires: options.expires.or(Some(WriteOptions::NEVER)), ..*options };
+        let options = WriteOptions { expires: options.expires.or(Some(WriteOptions::NEVER)), ..options };
         let stamp = kv.stamp();
         kv.update_with(self.scope, key, &options, |content, pen| replace(content, pen, stamp, &self.values))
             .map(|(version, ())| version)
