@@ -26,6 +26,7 @@ mod direct_messages;
 mod down_members;
 mod durability;
 mod embedded;
+mod encodings;
 mod events_and_handlers;
 mod exit_codes;
 mod finding_others;

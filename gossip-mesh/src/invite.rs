@@ -89,12 +89,14 @@ impl Invite {
         Self::parse(&text).map_err(|error| error.prefixed(&format!("{}: ", path.display())))
     }
 
-    /// Parses an invite, ignoring surrounding quotes, whitespace and line breaks.
+    /// Parses an invite, ignoring a byte-order mark, surrounding quotes, whitespace and line breaks.
     ///
     /// # Errors
     /// Returns an error if the text is not an invite, or is incomplete or altered. The error never includes the text.
     pub fn parse(text: &str) -> Result<Self> {
-        access::Invite::parse(text).map(Self::from).map_err(access_error)
+        // The text often comes from a file, through `fs::read_to_string` or `GOSSIP_INVITE=$(cat FILE)`.
+        let text = crate::secrets::decode(text.as_bytes())?;
+        access::Invite::parse(&text).map(Self::from).map_err(access_error)
     }
 
     /// Returns the secret string.

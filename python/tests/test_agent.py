@@ -209,6 +209,16 @@ class AgentTest(Case):
         address = (await a.api.call("GET /v1/info"))["bind"]
         self.assertEqual(_invite.contacts_of((self.folder / "a" / "invite").read_text()), [address])
 
+    async def test_a_kept_invite_may_have_a_byte_order_mark(self) -> None:
+        kept = self.folder / "invite"
+        for encoding in ("utf-8-sig", "utf-16"):
+            kept.write_bytes("gossip1:00\r\n".encode(encoding))
+            self.assertEqual(_invite.found("gossip", {"data-dir": str(self.folder)}).strip(), "gossip1:00")
+
+        kept.write_bytes(b"gossip1:\xfc")
+        with self.assertRaisesRegex(InvalidInput, "invite is not valid UTF-8"):
+            _invite.found("gossip", {"data-dir": str(self.folder)})
+
     async def test_streams_workers_and_tasks_go_on_after_the_agent_is_killed(self) -> None:
         a = await self.member("a", data_dir=self.folder / "a")
         a.worker("upper")(str.upper)

@@ -6,9 +6,9 @@ use crate::exit::Failure;
 use crate::input::{Input, too_large, unreadable};
 
 /// An iterator over lines, without their terminators, and their 1-based line numbers. It skips blank lines and a
-/// byte-order mark, and stops after an error.
+/// byte-order mark, converts UTF-16 to UTF-8, and stops after an error.
 pub struct Lines {
-    bytes: io::Bytes<Box<dyn BufRead + Send>>,
+    bytes: io::Bytes<BufReader<Box<dyn Read + Send>>>,
     name: String,
     what: &'static str,
     max: u64,
@@ -24,8 +24,8 @@ impl Lines {
     }
 
     fn of(reader: impl BufRead + Send + 'static, name: String, max: u64, what: &'static str) -> Result<Self, Failure> {
-        let (reader, is_over) = decoded(reader).map_err(|error| unreadable(&name, &error))?;
-        Ok(Self { bytes: reader.bytes(), name, what, max, number: 0, is_after_cr: false, is_over })
+        let reader = gossip_text::utf8_reader(reader).map_err(|error| unreadable(&name, &error))?;
+        Ok(Self { bytes: reader.bytes(), name, what, max, number: 0, is_after_cr: false, is_over: false })
     }
 
     fn line(&mut self) -> Result<Vec<u8>, Failure> {
@@ -62,67 +62,6 @@ impl Iterator for Lines {
     }
 }
 
-/// Removes a byte-order mark, and converts UTF-16 and UTF-32 to UTF-8. Also returns whether the input is empty.
-fn decoded(mut reader: impl BufRead + Send + 'static) -> io::Result<(Box<dyn BufRead + Send>, bool)> {
-    let start = reader.fill_buf()?;
-    // Binary data can resemble a byte-order mark, so also require a wide ASCII character, such as a line ending.
-    let has_ascii = |low: usize| {
-        start.chunks_exact(2).any(|unit| unit[1 - low] == 0 && matches!(unit[low], b'\n' | b'\r' | b' '..=b'~'))
-    };
-    let (width, is_big_endian) = match start {
-        [0xef, 0xbb, 0xbf, ..] => (3, false),
-        [0xff, 0xfe, 0, 0, _, _, _, 0, ..] if has_ascii(0) => (4, false),
-        [0, 0, 0xfe, 0xff, 0, ..] if has_ascii(1) => (4, true),
-        [0xff, 0xfe, ..] if has_ascii(0) => (2, false),
-        [0xfe, 0xff, ..] if has_ascii(1) => (2, true),
-        _ => (0, false),
-    };
-    let is_empty = start.is_empty();
-    reader.consume(width);
-    Ok(match width {
-        2 | 4 => (Box::new(BufReader::new(Wide { reader, width, is_big_endian })), false),
-        _ => (Box::new(reader), is_empty),
-    })
-}
-
-/// Reads UTF-16 or UTF-32 as UTF-8, one character at a time. The caller's buffer must have room for one.
-struct Wide<R> {
-    reader: R,
-    width: usize,
-    is_big_endian: bool,
-}
-
-impl<R: BufRead> Wide<R> {
-    fn unit(&mut self) -> Option<u32> {
-        let unit = &mut [0; 4][..self.width];
-        self.reader.read_exact(unit).ok()?;
-        if !self.is_big_endian {
-            unit.reverse();
-        }
-        Some(unit.iter().fold(0, |unit, byte| unit << 8 | u32::from(*byte)))
-    }
-
-    fn character(&mut self) -> Option<char> {
-        match self.unit()? {
-            high @ 0xd800..0xdc00 if self.width == 2 => {
-                char::decode_utf16([high as u16, self.unit()? as u16]).next()?.ok()
-            }
-            unit => char::from_u32(unit),
-        }
-    }
-}
-
-impl<R: BufRead> Read for Wide<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.reader.fill_buf()?.is_empty() {
-            return Ok(0);
-        }
-        let encoding = self.width * 8;
-        let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("the UTF-{encoding} text is corrupt"));
-        Ok(self.character().ok_or_else(damaged)?.encode_utf8(buffer).len())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -150,13 +89,10 @@ mod tests {
     fn wide_text_becomes_utf8_and_binary_lines_stay() {
         let text = "\u{feff}\u{10a}🌱\r\nb";
         let narrow = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
-        let wide = |bytes: fn(u32) -> [u8; 4]| text.chars().flat_map(|c| bytes(c.into())).collect::<Vec<u8>>();
-        for bytes in
-            [narrow(u16::to_le_bytes), narrow(u16::to_be_bytes), wide(u32::to_le_bytes), wide(u32::to_be_bytes)]
-        {
+        for bytes in [narrow(u16::to_le_bytes), narrow(u16::to_be_bytes)] {
             assert_eq!(lines(&bytes), [Ok((1, "\u{10a}🌱".into())), Ok((2, "b".into()))]);
             assert!(lines(&bytes[..bytes.len() - 1])[1].as_ref().unwrap_err().contains("line 2 of f: the UTF-"));
         }
-        assert_eq!(lines(b"\xff\xfe\0x\n"), [Ok((1, b"\xff\xfe\0x".to_vec()))]);
+        assert_eq!(lines(b"\xff\0x\n"), [Ok((1, b"\xff\0x".to_vec()))]);
     }
 }

@@ -90,7 +90,7 @@ impl Invite {
     /// # Errors
     /// Returns an error if the text is not an invite, or has been truncated or modified.
     pub fn parse(text: &str) -> Result<Self, AccessError> {
-        let text = text.trim_matches(|c: char| c.is_whitespace() || "\u{feff}\"'`".contains(c));
+        let text = text.trim_matches(|c: char| c.is_whitespace() || "\"'`".contains(c));
         let digits = text.strip_prefix(Self::PREFIX).ok_or(AccessError::NoInvite)?;
         let bytes = decode(digits).ok_or(AccessError::DamagedInvite)?;
         let fields = bytes.split_last_chunk().filter(|(fields, sum)| checksum(fields) == **sum);

@@ -10,6 +10,7 @@ import subprocess
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from ._files import read_text
 from .errors import InvalidInput, from_agent
 
 _DEFAULT_PORT = 7946
@@ -89,7 +90,7 @@ def found(binary: str, options: dict[str, str]) -> str:
     """Returns an invite whose contact is this machine, and sets the port of `bind`. A data directory keeps it."""
     kept = kept_invite(options)
     if kept and kept.exists():
-        return kept.read_text()
+        return read_text(kept)
     bind = urlsplit(f"//{options.get('bind', '')}")
     host = _own_address(bind.hostname) if bind.hostname in (None, "0.0.0.0", "::") else str(bind.hostname)
     port = bind.port or _free_port(host, _DEFAULT_PORT if bind.port is None else 0)

@@ -7,6 +7,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from ._files import read_text
 from ._http import Client
 from ._system import IS_WINDOWS
 from .errors import Error
@@ -29,7 +30,7 @@ async def generated_token(url: str) -> str | None:
         with contextlib.closing(Client(socket)) as client:
             info = await asyncio.wait_for(client.call("GET /v1/info"), _TIMEOUT_SECONDS)
         if info.get("http") == address and (file := info.get("http_token_file")):
-            return await asyncio.to_thread(Path(file).read_text)
+            return await asyncio.to_thread(read_text, Path(file))
     return None
 
 

@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use gossip_core::NodeId;
 use gossip_mesh::Invite;
+use gossip_mesh::secrets::read_secret;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use tokio::time::{Instant, sleep};
+use zeroize::Zeroizing;
 
 use super::store::{LastKey, Store};
 use crate::args::McpArgs;
@@ -145,9 +147,9 @@ struct Cluster {
 fn cluster_of(args: &McpArgs) -> Cluster {
     let invite = match &args.invite_file {
         // A pipe can be read only once, and that is for the agent.
-        Some(file) if file.is_file() => std::fs::read_to_string(file).ok(),
+        Some(file) if file.is_file() => read_secret(file, "invite", "").ok(),
         Some(_) => None,
-        None => std::env::var(Invite::VARIABLE).ok(),
+        None => std::env::var(Invite::VARIABLE).ok().map(Zeroizing::new),
     };
     let text = invite.unwrap_or_default();
     let invite = Invite::parse(&text).ok();

@@ -15,7 +15,7 @@ pub(in crate::client) async fn card(client: &Client, command: CardCommand, json:
         CardCommand::Set { file } => {
             let invalid = |why: String| Failure::input(format!("{}: {why}", file.display()));
             let content =
-                textfile::decode(file_or_stdin(client, &file, Kind::Card).await?, &file.display().to_string())?;
+                textfile::decode(&file_or_stdin(client, &file, Kind::Card).await?, &file.display().to_string())?;
             let card: Value = serde_json::from_str(&content).map_err(|error| invalid(error.to_string()))?;
             if !card["name"].is_string() || !card["skills"].is_array() {
                 return Err(invalid("a card must be a JSON object with a `name` and a list of `skills`".into()));
