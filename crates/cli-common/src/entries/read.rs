@@ -187,6 +187,9 @@ impl<'a> Document<'a> {
             "number out of range" => failure("a number is larger than 1.8e308"),
             reason if reason.starts_with("EOF") => failure("the file ends in the middle of a JSON value"),
             reason if !self.text.trim_start().starts_with(['{', '[']) => failure(reason).hint(WANTED),
+            reason @ "key must be a string" => {
+                failure(reason).hint("JSON needs double quotes around names, and allows no comma after the last field")
+            }
             reason => failure(reason),
         }
     }
@@ -323,6 +326,7 @@ mod tests {
     #[test]
     fn invalid_json_names_line_and_column() {
         assert!(message(object("{\n  \"a\": 1,\n  \"b\": oops\n}")).contains("f.json: line 3, column 8"));
+        assert!(object("{\"a\": 1,}").unwrap_err().hint.unwrap().contains("comma"));
         assert!(message(object("{\"a\": 1} trailing")).contains("line 1, column 12"));
     }
 
