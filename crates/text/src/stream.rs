@@ -1,5 +1,6 @@
 //! Decodes a stream that may be text or binary data.
 
+use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
@@ -7,6 +8,8 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use crate::Reason;
 
 const MAX_MARK_LEN: usize = 3;
+/// Maximum number of bytes of UTF-8 that one step decodes.
+const STEP: usize = 4096;
 
 /// Removes a byte-order mark, and converts UTF-16 to UTF-8. All other input passes through unchanged, so binary data
 /// stays binary. Waits for the first three bytes or the first line, whichever is shorter.
@@ -28,50 +31,49 @@ pub fn utf8_reader(mut reader: impl BufRead + Send + 'static) -> io::Result<BufR
         return Ok(BufReader::new(Box::new(content)));
     }
     let decoder = encoding.new_decoder_without_bom_handling();
-    Ok(BufReader::new(Box::new(Utf16 { content, decoder, end: None })))
+    Ok(BufReader::new(Box::new(Utf16 { content, decoder, decoded: VecDeque::new(), end: None })))
 }
 
-/// Reads UTF-16 as UTF-8. The caller's buffer must have room for one character.
+/// Reads UTF-16 as UTF-8.
 struct Utf16<R> {
     content: R,
     decoder: Decoder,
+    /// Text that has not been read yet. The caller's buffer may be too small for a character.
+    decoded: VecDeque<u8>,
     /// How the text has ended. An error is reported only after the text before it has been read.
     end: Option<Result<(), Reason>>,
 }
 
 impl<R: BufRead> Utf16<R> {
-    /// Decodes the input that is available, and returns the length of the text, which is 0 for part of a character.
-    fn decode(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+    /// Decodes the input that is available, which may be only part of a character.
+    fn decode(&mut self) -> io::Result<()> {
         let input = self.content.fill_buf()?;
         let is_last = input.is_empty();
-        let (result, read, written) = self.decoder.decode_to_utf8_without_replacement(input, buffer, is_last);
+        let mut text = [0; STEP];
+        let (result, read, written) = self.decoder.decode_to_utf8_without_replacement(input, &mut text, is_last);
         self.content.consume(read);
 
-        if let Some(len) = buffer[..written].iter().position(|byte| *byte == 0) {
-            self.end = Some(Err(Reason::Nul));
-            return Ok(len);
-        }
+        let nul = text[..written].iter().position(|byte| *byte == 0);
+        self.decoded.extend(&text[..nul.unwrap_or(written)]);
         self.end = match result {
+            _ if nul.is_some() => Some(Err(Reason::Nul)),
             DecoderResult::Malformed(..) => Some(Err(Reason::Utf16)),
             _ => is_last.then_some(Ok(())),
         };
-        Ok(written)
+        Ok(())
     }
 }
 
 impl<R: BufRead> Read for Utf16<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
+        while self.decoded.is_empty() {
             match self.end {
                 Some(Ok(())) => return Ok(0),
                 Some(Err(reason)) => return Err(io::Error::new(io::ErrorKind::InvalidData, reason.to_string())),
-                None => {}
-            }
-            let len = self.decode(buffer)?;
-            if len > 0 {
-                return Ok(len);
+                None => self.decode()?,
             }
         }
+        self.decoded.read(buffer)
     }
 }
 
@@ -94,6 +96,21 @@ mod tests {
         for bytes in [marked.into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
             assert_eq!(read(&bytes), ("東京🌱".into(), None), "{bytes:x?}");
         }
+    }
+
+    #[test]
+    fn a_buffer_may_be_smaller_than_a_character() {
+        let mut reader = utf8_reader(&b"\xff\xfe\xfc\0"[..]).unwrap().into_inner();
+        let mut byte = [0];
+        assert_eq!((reader.read(&mut byte).unwrap(), byte), (1, [0xc3]));
+        assert_eq!((reader.read(&mut byte).unwrap(), byte), (1, [0xbc]));
+    }
+
+    #[test]
+    fn text_may_be_longer_than_a_step() {
+        let text = "a東🌱\n".repeat(STEP);
+        let bytes: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(io::read_to_string(utf8_reader(Cursor::new(bytes)).unwrap()).unwrap(), text);
     }
 
     #[test]
