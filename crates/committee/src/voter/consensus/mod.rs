@@ -18,11 +18,13 @@
 //!
 //! Each function that returns an `Option<Decision>` returns `Some` if the height is decided by that call.
 
+mod timers;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use arc_malachitebft_core_driver::{Driver, Input, Output, Step};
-use arc_malachitebft_core_types::{NilOrVal, Round, SignedMessage, Timeout, TimeoutKind, Validity, VoteType};
+use arc_malachitebft_core_types::{NilOrVal, Round, SignedMessage, Validity, VoteType};
 use gossip_core::{Instant, NodeId};
 
 use crate::links::outbox::TARGET_DATAGRAM_BYTES;
@@ -32,6 +34,8 @@ use crate::wire::batch::Batch;
 use crate::wire::context::{Cx, Height, Proposal, SeatIndex, SignedProposal, SignedVote, Validators, Value, Vote};
 use crate::wire::decision::{Decision, Votes, is_quorum};
 use crate::wire::message::{Message, proposal_bytes, vote_bytes};
+
+use self::timers::Timer;
 
 /// Interval at which this seat retransmits the votes of an undecided round, and its proposal if that is short or lost.
 const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(200);
@@ -50,24 +54,8 @@ const FUTURE_VOTE_LIMIT_BASE: u32 = 64;
 /// Number of further votes for future rounds that each seat may send, for each round that this seat advances.
 const FUTURE_VOTE_LIMIT_PER_ROUND: u32 = 4;
 
-/// Time for which round 0 waits for its proposal.
-const PROPOSE_TIMEOUT_MS: u64 = 250;
-/// Time for which round 0 waits for further votes, after a quorum has voted without agreeing.
-const VOTE_TIMEOUT_MS: u64 = 100;
-/// Growth of the propose and vote timeouts with each round.
-const TIMEOUT_INCREMENT_MS: u64 = 100;
-/// Upper limit of the propose and vote timeouts, before `timeout_margin`, the extra time for slow disks and links, is
-/// added.
-const MAX_TIMEOUT_MS: u64 = 3000;
-
 /// Builds the value that this seat proposes in a round. It is called only if this seat is that round's proposer.
 pub(crate) type BuildValue<'a> = &'a dyn Fn(Round) -> Value;
-
-/// A timeout that the Tendermint state machine (the driver) has asked for.
-struct Timer {
-    expires_at: Instant,
-    timeout: Timeout,
-}
 
 /// This seat's state in the consensus on one height.
 pub(crate) struct Consensus {
@@ -177,7 +165,7 @@ impl Consensus {
         self.timers = running_timeouts
             .into_iter()
             .filter(|timeout| timeout.round == round)
-            .map(|timeout| Timer { expires_at: now + base_duration(timeout), timeout })
+            .map(|timeout| Timer::new(now, timeout, Duration::ZERO))
             .collect();
         if self.driver.step() == Step::Unstarted {
             return self.run_driver(now, Input::NewRound(self.height, round, self.proposer(round)), build_value);
@@ -326,7 +314,7 @@ impl Consensus {
 
     /// Passes each expired timer to the driver, and then retransmits if that is due.
     pub(crate) fn handle_timeout(&mut self, now: Instant, build_value: BuildValue<'_>) -> Option<Decision> {
-        while let Some(index) = self.timers.iter().position(|timer| timer.expires_at <= now) {
+        while let Some(index) = self.timers.iter().position(|timer| self.deadline(timer) <= now) {
             let timer = self.timers.swap_remove(index);
             if let Some(decision) = self.run_driver(now, Input::TimeoutElapsed(timer.timeout), build_value) {
                 return Some(decision);
@@ -344,7 +332,7 @@ impl Consensus {
         if !self.is_started() {
             return None;
         }
-        self.timers.iter().map(|timer| timer.expires_at).chain([self.retransmit_at]).min()
+        self.timers.iter().map(|timer| self.deadline(timer)).chain([self.retransmit_at]).min()
     }
 
     /// Feeds an input to the driver and acts on its outputs, until they cause no further input.
@@ -377,26 +365,6 @@ impl Consensus {
             }
         }
         None
-    }
-
-    /// Starts a timer for the driver. The wait for a proposal ends immediately if the proposer is down.
-    fn start_timer(&mut self, now: Instant, timeout: Timeout) {
-        let is_proposer_down = timeout.kind == TimeoutKind::Propose && self.is_down(self.proposer(timeout.round));
-        let duration = if is_proposer_down { Duration::ZERO } else { base_duration(timeout) + self.margin(timeout) };
-        self.timers.push(Timer { expires_at: now + duration, timeout });
-    }
-
-    /// The extra time of a timeout, for slow disks and links.
-    ///
-    /// A wait for votes is part of the measured round. With the whole margin, each round would lengthen the next one.
-    /// But the wait for prevotes can begin before the proposal has left the proposer's disk, if a seat has voted nil.
-    fn margin(&self, timeout: Timeout) -> Duration {
-        let vote_margin = self.timeout_margin / 8;
-        match timeout.kind {
-            TimeoutKind::Propose => self.timeout_margin.max(self.proposal_margin),
-            TimeoutKind::Prevote => vote_margin.max(self.proposal_margin),
-            _ => vote_margin,
-        }
     }
 
     /// Signs this seat's proposal and queues it for the other seats. Returns it, because the driver needs it as an
@@ -526,12 +494,4 @@ impl Consensus {
 
 fn seat_index(SeatIndex(index): SeatIndex) -> usize {
     usize::from(index)
-}
-
-/// The duration of a timeout without a margin. It grows with each round, so that some round is long enough for slow
-/// links.
-fn base_duration(timeout: Timeout) -> Duration {
-    let base_ms = if timeout.kind == TimeoutKind::Propose { PROPOSE_TIMEOUT_MS } else { VOTE_TIMEOUT_MS };
-    let round = u64::from(timeout.round.as_u32().unwrap_or(0));
-    Duration::from_millis((base_ms + TIMEOUT_INCREMENT_MS * round).min(MAX_TIMEOUT_MS))
 }
