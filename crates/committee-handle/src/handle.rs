@@ -195,7 +195,8 @@ impl<P: Peer> CommitteeHandle<P> {
     /// Bootstraps the committee or changes its members.
     ///
     /// New members join as soon as they are reachable: see [`Self::seated`]. An existing committee keeps its fault
-    /// model regardless of `faults`. Bootstrapping waits for all listed members to agree.
+    /// model regardless of `faults`. Bootstrapping waits for all listed members to agree, and until a majority of the
+    /// cluster's known members is reachable.
     ///
     /// # Errors
     /// As [`Self::ask`]. Also [`gossip_committee::Refused::Exists`] if a committee with different members was created

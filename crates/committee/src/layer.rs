@@ -23,13 +23,12 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                 match (reader.fixed(), direct.from.id) {
                     (Some(committee), from) if Some(committee) == self.id() => self.receive(now, from, reader),
                     (Some(0), from) => match Note::read(&mut reader) {
-                        Some(Note::Rival(other)) if other != self.wire_id() && self.has_vote() => {
-                            self.record_rival(now, from);
-                        }
+                        Some(Note::Rival(other)) => self.handle_rival_note(now, from, other),
                         Some(note) => self.handle_note(node, now, from, note),
                         None => {}
                     },
-                    _ => {}
+                    (Some(other), from) => self.handle_rival_datagram(now, from, other, reader),
+                    (None, _) => {}
                 }
                 self.make_progress(node, now);
                 true
@@ -38,6 +37,10 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                 self.on_send_result(*id, result.is_ok());
                 self.run_feeds(node, now);
                 self.record_link_result(node, now, id.to, *result);
+                if result.is_ok() {
+                    self.record_rival_ack(id.to);
+                    self.count_witness(node, now, id.to);
+                }
                 self.update_mode(node, now);
                 true
             }
@@ -77,7 +80,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
         if self.links.poll_timeout().is_some_and(|at| at <= now) {
             self.probe(node, now);
         }
-        if self.discovery.poll_timeout().is_some_and(|due| due <= now) {
+        if self.discovery.is_founding_due(now) {
             self.advance_founding(node, now);
         }
         self.make_progress(node, now);
@@ -110,6 +113,8 @@ impl<M: Machine> Committee<M> {
     #[inline(never)]
     pub(crate) fn make_progress<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.yield_to_restored(now);
+        self.review_majority(node, now);
+        self.review_rivals(node, now);
         self.review_history(node);
         self.review_census(node, now);
         self.update_mode(node, now);

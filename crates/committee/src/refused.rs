@@ -26,6 +26,10 @@ pub enum Refused {
     /// This member has dropped keys because of a storage limit, so the cluster may have a committee that it does not
     /// know of.
     PartialView,
+    /// At most half of the cluster's known members are alive, so the others may have a committee or bootstrap one.
+    NoMajority,
+    /// The cluster has a second committee, so this seat is [halted](crate::Committee::is_halted).
+    SecondCommittee,
 }
 
 impl fmt::Display for Refused {
@@ -41,6 +45,10 @@ impl fmt::Display for Refused {
             Self::PartialView => {
                 f.write_str("this member has refused keys, so it cannot tell whether a committee exists")
             }
+            Self::NoMajority => {
+                f.write_str("a committee can only be bootstrapped while a majority of the known members is alive")
+            }
+            Self::SecondCommittee => f.write_str("the committee is halted, because the cluster has a second committee"),
         }
     }
 }

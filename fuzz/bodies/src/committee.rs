@@ -32,6 +32,10 @@ pub fn committee(bytes: &[u8]) {
     sync(&mut committee, &mut node, now, &mut log);
     let name = name(&node);
     while !input.is_empty() {
+        if input.escape() {
+            let from = Identity::new(ids[input.below(ids.len())], 1);
+            meet_rival(&mut committee, &mut node, now, from, &mut input);
+        }
         match input.below(8) {
             0 => now += Duration::from_millis(input.number().min(10_000)),
             1 => {
@@ -60,6 +64,27 @@ pub fn committee(bytes: &[u8]) {
         sync(&mut committee, &mut node, now, &mut log);
         while committee.take_news().is_some() {}
     }
+}
+
+/// Publishes the notice of another committee in which `from` has the only seat, and delivers bytes from that member,
+/// either as a message of that committee or as a bootstrap message.
+fn meet_rival(
+    committee: &mut Committee<Registry>,
+    node: &mut Node<u64>,
+    now: Instant,
+    from: Identity,
+    input: &mut Input<'_>,
+) {
+    const RIVAL: u64 = 0xab;
+    let notice = format!("committee {RIVAL:016x}\nfaults crashes\nheight 1\nseats {0}\nwanted {0}\n", from.id);
+    _ = node.kv_mut(now).set(Scope::Shared, KEY, notice.as_bytes());
+    while let Some(event) = node.poll_event() {
+        committee.handle_event(node, now, &event);
+    }
+
+    let name = if input.flag() { RIVAL } else { 0 };
+    let data = [&name.to_le_bytes()[..], input.bytes(255)].concat();
+    committee.handle_event(node, now, &Event::Direct(Direct { from, port: PORT, data: data.into() }));
 }
 
 /// The first command of a member, which asks for its seat.

@@ -4,21 +4,22 @@
 //! Also discards the state of a committee that no longer exists, and detects a second committee in the cluster.
 
 mod founding;
+mod majority;
 pub(crate) mod notice;
 mod restore;
+mod rivals;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::committee::{Committee, HeldOutput, News};
-use crate::heartbeat::HEARTBEAT_INTERVAL;
 use crate::history::History;
 use crate::machine::Machine;
 use crate::signing::Faults;
-use crate::state::MAX_SEATS;
-use crate::wire::note::Note;
 
 use self::founding::Founding;
+use self::majority::Majority;
 use self::notice::Notice;
+use self::rivals::Rivals;
 
 /// Number of unanswered requests to all seats after which a member drops an outdated state.
 const MAX_UNANSWERED_HEARTBEATS: u8 = 4;
@@ -29,19 +30,12 @@ pub(crate) struct Discovery {
     /// Whether the list of seats needs to be published.
     must_announce: bool,
     founding: Founding,
-    rival: Option<Rival>,
+    majority: Majority,
+    rivals: Rivals,
     /// Number of heartbeats without a response from a seat while the key-value store contradicts the local state.
     unanswered: u8,
     /// The committee and height of the last dropped state. Installing an older state could revive a former vote.
     dropped: Option<(u64, u64)>,
-}
-
-/// A second committee in the cluster.
-#[derive(Debug)]
-struct Rival {
-    since: Instant,
-    seen: Instant,
-    members: Vec<NodeId>,
 }
 
 impl Discovery {
@@ -65,7 +59,12 @@ impl Discovery {
 
     /// Returns when a second committee was detected, and its members.
     pub(crate) fn rival(&self) -> Option<(Instant, Vec<NodeId>)> {
-        self.rival.as_ref().map(|rival| (rival.since, rival.members.clone()))
+        self.rivals.report()
+    }
+
+    /// Returns another committee whose notice may be overwritten.
+    pub(crate) fn refuted_committee(&self) -> Option<u64> {
+        self.rivals.refuted()
     }
 
     /// Returns when a pending founding started waiting, and for whom.
@@ -73,8 +72,12 @@ impl Discovery {
         self.founding.waits()
     }
 
+    pub(crate) fn is_founding_due(&self, now: Instant) -> bool {
+        self.founding.due.is_some_and(|due| due <= now)
+    }
+
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.founding.due
+        self.founding.due.into_iter().chain(self.rivals.poll_timeout()).min()
     }
 }
 
@@ -208,30 +211,5 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn validator_config(&self) -> Option<(&[NodeId], Faults)> {
         let own = self.is_bound().then(|| (self.wanted(), self.faults()));
         own.or_else(|| self.discovery.notice.as_ref().map(|notice| (&notice.wanted[..], notice.faults)))
-    }
-
-    /// Detects a second committee in the key-value store, and notifies its seats, which cannot see the conflict in
-    /// their own replica.
-    pub(crate) fn detect_rival(&mut self, now: Instant) {
-        if self.discovery.rival.take_if(|rival| now.since(rival.seen) > 3 * HEARTBEAT_INTERVAL).is_some() {
-            self.revision += 1;
-        }
-        let name = self.wire_id();
-        let Some(other) = self.discovery.notice.as_ref().filter(|notice| notice.committee != name) else { return };
-        if self.is_bound() && !restore::replaces(self.moment().height, other.height) {
-            for seat in other.seats.clone() {
-                self.record_rival(now, seat);
-                self.send_note(seat, Note::Rival(name));
-            }
-        }
-    }
-
-    pub(crate) fn record_rival(&mut self, now: Instant, member: NodeId) {
-        let rival = self.discovery.rival.get_or_insert(Rival { since: now, seen: now, members: Vec::new() });
-        rival.seen = now;
-        if !rival.members.contains(&member) && rival.members.len() < 2 * MAX_SEATS {
-            rival.members.push(member);
-            self.revision += 1;
-        }
     }
 }

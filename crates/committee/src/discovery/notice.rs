@@ -38,10 +38,14 @@ impl Notice {
     }
 
     /// Writes the notice unless the stored one is current. Another committee's notice is only overwritten if this
-    /// committee was restored later.
-    pub(crate) fn publish<P: Peer>(&self, node: &mut Node<P>, now: Instant) {
+    /// committee was restored later, or the other is the `refuted` one.
+    pub(crate) fn publish<P: Peer>(&self, node: &mut Node<P>, now: Instant, refuted: Option<u64>) {
         let is_newer_than = |old: Self| {
-            if old.committee == self.committee { old.height < self.height } else { replaces(self.height, old.height) }
+            if old.committee == self.committee {
+                old.height < self.height
+            } else {
+                replaces(self.height, old.height) || refuted == Some(old.committee)
+            }
         };
         if Self::find(node).is_none_or(is_newer_than) {
             // If the key-value store is full, the next change retries.

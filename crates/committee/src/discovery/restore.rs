@@ -24,9 +24,14 @@ const MAX_INITIAL_HEIGHT: u64 = 1 << 61;
 /// Time until all leases of the previous committee have expired.
 const LEASE_EXPIRY_WAIT: Duration = Duration::from_millis(LEASE_MS);
 
+/// Returns whether a committee at `height` was restored from a backup.
+pub(super) fn is_restored(height: u64) -> bool {
+    height >= MIN_RESTORED_HEIGHT
+}
+
 /// Returns whether a committee at `height` supersedes a different committee at `other`.
 pub(super) fn replaces(height: u64, other: u64) -> bool {
-    height >= MIN_RESTORED_HEIGHT && height > other
+    is_restored(height) && height > other
 }
 
 impl<M: Machine> Committee<M> {
@@ -77,7 +82,7 @@ impl<M: Machine> Committee<M> {
 
     /// Returns the member on which a restored committee is waiting for its first decision, if one is known.
     pub fn restoring_member(&self) -> Option<NodeId> {
-        let notice = self.discovery.notice().filter(|notice| notice.height >= MIN_RESTORED_HEIGHT)?;
+        let notice = self.discovery.notice().filter(|notice| is_restored(notice.height))?;
         let [founder] = notice.seats[..] else { return None };
         let is_new = self.state.as_ref().map_or(notice.wanted != notice.seats, State::is_new);
         is_new.then_some(founder)
@@ -85,7 +90,7 @@ impl<M: Machine> Committee<M> {
 
     /// Restarts the wait for the previous committee's leases if the founder restarted before its first decision.
     pub(crate) fn resume_restore(&mut self, now: Instant) {
-        if self.state.as_ref().is_some_and(|state| state.now.height >= MIN_RESTORED_HEIGHT && state.is_new()) {
+        if self.state.as_ref().is_some_and(|state| is_restored(state.now.height) && state.is_new()) {
             self.voter.pause_until(now + LEASE_EXPIRY_WAIT);
         }
     }

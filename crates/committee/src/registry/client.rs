@@ -251,6 +251,7 @@ impl Client {
         name: Name,
         note: String,
     ) -> Result<(u64, Ticket), Refused> {
+        self.committee.check_not_halted()?;
         // The real numbers are not known yet, so check the longest encoding. The committee adds one byte to it.
         let longest = Command::Claim { life: u64::MAX, number: u64::MAX, name: name.clone(), note: note.clone() };
         self.committee.check_can_submit(node, now, longest.to_bytes().len() + 1)?;

@@ -21,9 +21,10 @@ const FOUNDING_ACK_TIMEOUT: Duration = Duration::from_secs(2);
 impl Client {
     /// Changes the committee's members, or founds it if there is none. An existing committee keeps its fault model.
     ///
-    /// Founding waits for the consent of all listed members. It succeeds if the same committee is founded elsewhere,
-    /// and fails with [`Refused::Exists`] if a different one is. The result is delayed by up to two seconds until all
-    /// live members know of the committee, so that they can use it immediately.
+    /// Founding waits for the consent of all listed members, and until a majority of the cluster's known members is
+    /// reachable. It succeeds if the same committee is founded elsewhere, and fails with [`Refused::Exists`] if a
+    /// different one is. The result is delayed by up to two seconds until all live members know of the committee, so
+    /// that they can use it immediately.
     ///
     /// # Errors
     /// [`Refused::Members`], [`Refused::NoKey`], [`Refused::Busy`].

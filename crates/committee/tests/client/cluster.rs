@@ -72,13 +72,17 @@ impl Cluster {
     /// Starts a member, or kills it and starts it again.
     pub(crate) fn start(&mut self, member: usize) {
         self.crash(member);
-        let mut settings = self.world.settings(member);
-        settings.config = self.config.clone();
         let mut contacts = self.world.running();
         // The first contact is enough, unless it may be beyond a split.
         if !self.world.is_split() {
             contacts.truncate(1);
         }
+        self.start_with_contacts(member, contacts);
+    }
+
+    pub(crate) fn start_with_contacts(&mut self, member: usize, contacts: Vec<usize>) {
+        let mut settings = self.world.settings(member);
+        settings.config = self.config.clone();
         self.world.start(member, settings, contacts);
     }
 

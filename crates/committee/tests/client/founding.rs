@@ -126,14 +126,46 @@ fn a_founder_announces_nothing_before_its_log_is_on_disk() {
 }
 
 #[test]
-fn two_committees_that_meet_are_reported_on_both_sides() {
+fn neither_half_of_a_split_bootstraps_even_before_it_detects_the_split() {
     let mut cluster = Cluster::new(1, 4);
     cluster.world.split_off([2, 3]);
     cluster.set_members(0, &[0, 1]);
-    cluster.set_members(2, &[2, 3]);
-    cluster.wait_for_votes(&[0, 1, 2, 3]);
-    cluster.world.heal();
-    let is_told =
-        |cluster: &mut Cluster, member| matches!(cluster.troubles(member)[..], [Trouble::SecondCommittee { .. }]);
-    cluster.wait(60 * SECOND, |cluster| (0..4).all(|member| is_told(cluster, member)));
+    cluster.set_members(2, &[2]);
+    cluster.run(30 * SECOND);
+    assert_eq!(committees(&mut cluster), 0);
+
+    let ids = cluster.ids(&[1]);
+    let founded = cluster.with(1, |client, node, now| client.committee_mut().found(node, now, &ids, Faults::Crashes));
+    assert_eq!(founded, Err(Refused::NoMajority));
+}
+
+#[test]
+fn a_minority_adopts_the_committee_that_the_majority_bootstrapped() {
+    for seed in 1..=crate::sized(3, 20) {
+        let mut cluster = Cluster::new(seed, 5);
+        cluster.world.split_off([3, 4]);
+        let waiting = cluster.set_members(3, &[3, 4]);
+        let founding = cluster.set_members(0, &[0]);
+        assert_eq!(cluster.outcome(0, founding, 5 * SECOND), Ok(Some(Answer::Roster)), "seed {seed}");
+
+        cluster.run(20 * SECOND);
+        cluster.world.heal();
+        assert_eq!(cluster.outcome(3, waiting, 60 * SECOND), Err(Refused::Exists), "seed {seed}");
+        assert_eq!(committees(&mut cluster), 1, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_bootstrap_proceeds_once_the_dead_majority_is_removed() {
+    let mut cluster = Cluster::new(1, 3);
+    cluster.crash(1);
+    cluster.crash(2);
+    let ticket = cluster.set_members(0, &[0]);
+    cluster.run(60 * SECOND);
+    assert!(matches!(cluster.troubles(0)[..], [Trouble::Founding { .. }]));
+
+    for dead in cluster.ids(&[1, 2]) {
+        cluster.with(0, |_, node, now| node.force_leave(now, dead)).unwrap();
+    }
+    assert_eq!(cluster.outcome(0, ticket, 5 * SECOND), Ok(Some(Answer::Roster)));
 }

@@ -10,6 +10,7 @@ mod mode;
 mod reads;
 mod replacement;
 mod restart;
+mod rivals;
 mod size;
 mod storm;
 mod versions;

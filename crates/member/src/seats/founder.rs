@@ -62,8 +62,8 @@ impl Founder {
     }
 
     fn found<P: Peer>(&mut self, cx: &mut Cx<'_, P>, list: Vec<NodeId>, faults: Faults, settle_time: Duration) {
-        // One of the dropped keys may announce a committee.
-        if cx.node.has_refused_keys() {
+        // One of the dropped keys may announce a committee. Without a majority, the choice of members is incomplete.
+        if cx.node.has_refused_keys() || !cx.node.has_majority() {
             return self.withdraw(cx);
         }
         if self.choice.as_ref().is_some_and(|(chosen, _)| *chosen != list) {

@@ -57,6 +57,13 @@ impl<P: Peer> Services<P> {
         self.seats.awaited().is_some()
     }
 
+    /// Returns whether this member would know of a committee by now. New members that have only met each other cannot
+    /// rule one out, although each [knows its peers' keys](Self::knows_cluster).
+    #[doc(hidden)]
+    pub fn has_found_cluster(&self) -> bool {
+        self.readiness.is_ready()
+    }
+
     /// Runs on committee and membership events, when the member has joined or starts draining, and on the seats' timer.
     pub(super) fn advance_seats(&mut self, node: &mut Node<P>, now: Instant) {
         let knows_cluster = self.knows_cluster();
@@ -163,10 +170,7 @@ impl<P: Peer> Component<P> for CommitteeComponent<'_, P> {
     fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
         let Services { committee, seats, .. } = self.0;
         let troubles = committee.troubles(node, now);
-        let describe = |trouble| {
-            health::committee::lost(node, now, committee.committee(), trouble)
-                .unwrap_or_else(|| health::committee::problem(node, trouble))
-        };
+        let describe = |trouble| health::committee::describe(node, now, committee.committee(), trouble);
         let mut problems: Vec<_> = troubles.iter().map(describe).collect();
         if self.0.phase() == Phase::Ready {
             let silent_contact = self.0.contacts.silent().next().filter(|_| self.0.awaits_contact());
