@@ -68,6 +68,30 @@ fn the_same_founding_at_all_agents_gives_one_committee() {
 }
 
 #[test]
+fn two_committees_halt_until_the_advice_of_status_is_followed() {
+    let site = Site::new();
+    let agents = ["a", "b"].map(|name| committee(&site, &[name]).remove(0));
+    let [a, b] = &agents;
+    a.run(&["set", "--agreed", "config", "kept"]).ok();
+    a.ask(&["join", b.addr()]);
+    for agent in &agents {
+        let status = agent.poll("the halt", |agent| Some(agent.run(&["status"])).filter(|it| it.code == 1));
+        assert!(status.stdout.contains("gossip snapshot restore --force FILE"), "{}", status.stdout);
+        for command in [&["lock", "l", "--", "true"][..], &["set", "--agreed", "config", "new"]] {
+            agent.run(command).refused(1, &["second committee", "gossip status"]);
+        }
+    }
+
+    let snapshot = site.arg("kept.snapshot");
+    a.run(&["snapshot", "save", &snapshot]).ok();
+    a.run(&["snapshot", "restore", "--force", &snapshot]).ok();
+    for agent in &agents {
+        agent.run(&["lock", "l", "--", "true"]).ok();
+        assert_eq!(agent.ask(&["get", "--agreed", "config"])["value"], "kept");
+    }
+}
+
+#[test]
 fn one_member_leads_and_every_agent_hears_of_a_change() {
     let site = Site::new();
     let agents = committee(&site, &["a", "b", "c"]);

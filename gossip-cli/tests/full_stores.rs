@@ -54,7 +54,7 @@ fn a_partial_export_needs_local() {
 fn a_founding_is_not_advised_and_needs_force() {
     let site = Site::new();
     let [_whole, small] = start(&site);
-    assert!(small.run(&["committee"]).ok().stdout.contains("cannot tell"));
+    small.run(&["committee"]).refused(9, &["cannot tell"]);
     for command in
         [&["committee", "small"][..], &["committee", "--size=1"], &["submit", "--can=x", "--text=x", "--once"]]
     {

@@ -434,3 +434,63 @@ fn a_seat_that_the_majority_needs_is_not_given_up() {
         Ok(())
     });
 }
+
+#[test]
+fn a_stalled_leader_does_not_wait_for_the_vote_of_a_seat_that_is_down() {
+    const STALL: Duration = Duration::from_millis(3300);
+    Network::run(1, async |net| {
+        let [a, b, c] = net.start(NAMES).await?;
+        a.found_committee(NAMES).await?;
+        net.crash(&a).await;
+        net.sleep(20 * S).await;
+        b.agreed().set("key", "before").await?;
+
+        let is_b_leader = b.committee().inspect(|layer, _| layer.leader()) == Some(b.id());
+        let (leader, other) = if is_b_leader { (&b, &c) } else { (&c, &b) };
+        net.pause(leader, STALL);
+        let stalled_at = net.elapsed();
+        other.agreed().set("key", "after").await?;
+        let delay = net.elapsed().saturating_sub(stalled_at + STALL);
+        assert!(delay < 700 * MS, "{delay:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn the_halves_of_a_split_leave_no_bootstrap_pending() {
+    Network::run(1, async |net| {
+        let [a, b, c, _d] = net.start(["a", "b", "c", "d"]).await?;
+        net.partition(&["c", "d"]);
+        let (left, right) = (a.committee(), c.committee());
+        let named = [a.id(), b.id()];
+        let (by_names, by_size) = tokio::join!(
+            left.force_change(&named, Faults::Crashes, None, 60 * S),
+            right.resize(size(1), Faults::Crashes, 60 * S)
+        );
+        for refused in [by_names, by_size] {
+            let error = refused.unwrap_err();
+            assert!(error.kind == ErrorKind::Incomplete && error.message.contains("majority"), "{error}");
+        }
+
+        net.heal();
+        net.sleep(60 * S).await;
+        assert!([left, right].iter().all(|committee| !committee.inspect(|layer, _| layer.exists())));
+        resize(&a, 3).await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_declared_committee_waits_for_a_majority_of_the_cluster() {
+    Network::run(1, async |net| {
+        let [a, _b, _c, _d] = net.start(["a", "b", "c", "d"]).await?;
+        net.partition(&["b", "c", "d"]);
+        let e = ready(net.member("e").committee(Declared::Names(vec!["a".into(), "e".into()]))).await?;
+        net.sleep(60 * S).await;
+        assert!(!votes(&a) && warning(&e).contains("majority"), "{}", warning(&e));
+
+        net.heal();
+        net.until(|| votes(&a) && votes(&e)).await;
+        Ok(())
+    });
+}

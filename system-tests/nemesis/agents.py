@@ -150,7 +150,7 @@ class Agent(Api):
         process = self.process
 
         async def is_settled() -> bool:
-            return process is None or self.process is not process or (await self.get("/v1/committee", 5)).ok
+            return process is None or self.process is not process or (await self.get("/v1/info", 5)).ok
 
         return await eventually(is_settled, limit, 0.05)
 

@@ -8,7 +8,7 @@ use gossip_api::current::{
 use gossip_api::current::{Info, Lock, Mode, Outcome, SkillCounts, StateCounts, Task, Worker};
 
 use crate::client::{BusySlots, Client, SKILL_HEADER, skill_row};
-use crate::exit::Failure;
+use crate::exit::{Code, Failure};
 use crate::output::printable;
 
 /// Maximum number of tasks that are listed.
@@ -59,7 +59,10 @@ impl Work {
             ..Self::default()
         };
 
-        let committee = client.call(&GetCommittee).await?.typed;
+        let committee = match client.call(&GetCommittee).await {
+            Err(failure) if failure.code == Code::Incomplete => return Ok(work),
+            answer => answer?.typed,
+        };
         if committee.mode != Mode::None {
             work.committee = Some(committee);
             let answered = tokio::time::timeout(COMMITTEE_TIMEOUT, work.ask_committee(client)).await;

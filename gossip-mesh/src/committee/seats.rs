@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use futures_lite::future::or;
+use gossip_committee::Refused;
 use gossip_committee_handle::Error as Refusal;
 use gossip_core::{Node, NodeId};
 use gossip_member::{Profile, Services};
 
-use super::{COMMITTEE_TIMEOUT, Committee, Faults, Growth, Mode, to_mesh_error};
+use super::{COMMITTEE_TIMEOUT, Committee, Faults, Growth, Mode, not_joined, to_mesh_error};
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
@@ -20,7 +21,8 @@ const CENSUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// # Bootstrapping and managing the committee
 impl<P: Address> Mesh<P> {
     /// Bootstraps a committee of these members, unless the cluster already has one. Waits until all of them are live
-    /// and have consented. Every member may call this with the same names on every start.
+    /// and have consented, and a majority of the known members is reachable. Every member may call this with the same
+    /// names on every start.
     ///
     /// Returns once the seats (voter positions) are filled and this member is voting, if it has a seat. This part of
     /// the wait is bounded even without a majority, in which case [`Mesh::problems`] reports what is missing.
@@ -40,7 +42,7 @@ impl<P: Address> Mesh<P> {
         let committee = self.committee();
         let exists = committee.until(|services, _| services.committee().committee().exists());
         let found = async {
-            committee.until(|services, _| services.knows_cluster()).await?;
+            committee.until(|services, _| services.has_found_cluster()).await?;
             let mut ids = Vec::new();
             for name in &names {
                 ids.push(self.members().wait_for(name).await?.id);
@@ -77,7 +79,8 @@ impl<P: Address> Committee<P> {
     /// # Errors
     /// Returns an error if a step exceeds `timeout`, the committee uses a different fault model, or this member knows
     /// of no committee and has rejected keys because of a limit. Returns [`ErrorKind::Conflict`] if the change would
-    /// cause the committee to lose its majority.
+    /// cause the committee to lose its majority. Returns [`ErrorKind::Incomplete`] if this member has not joined its
+    /// cluster, or there is no committee and at most half of the known members are live.
     pub async fn change(
         &self,
         members: &[NodeId],
@@ -95,7 +98,8 @@ impl<P: Address> Committee<P> {
     /// also bootstraps a committee on a member that has rejected keys and may therefore have missed an existing one.
     ///
     /// # Errors
-    /// Returns an error if a step exceeds `timeout`, or the committee uses a different fault model.
+    /// Returns an error if a step exceeds `timeout`, or the committee uses a different fault model. Returns
+    /// [`ErrorKind::Incomplete`] like [`Self::change`].
     pub async fn force_change(
         &self,
         members: &[NodeId],
@@ -106,7 +110,7 @@ impl<P: Address> Committee<P> {
         self.joined(timeout).await?;
         self.check_faults(faults)?;
         self.shared.services.with(Services::cancel_resize);
-        self.call_with_timeout(timeout, self.force_members(members, faults)).await?;
+        self.with_cluster_majority(self.call_with_timeout(timeout, self.force_members(members, faults))).await?;
         // Without a target size this deletes a key that usually does not exist, which is not an error.
         self.decide(&Growth::command(growth), timeout).await?;
         self.shared
@@ -123,23 +127,20 @@ impl<P: Address> Committee<P> {
     /// # Errors
     /// Returns an error if the size is invalid, no member has the tags, the committee uses a different fault model, or
     /// this member knows of no committee and has rejected keys. Also fails if `timeout` elapses, in which case resizing
-    /// continues in the background.
+    /// continues in the background. Returns [`ErrorKind::Incomplete`] like [`Self::change`], and then changes nothing.
     pub async fn resize(&self, wish: Growth, faults: Faults, timeout: Duration) -> Result<()> {
+        self.joined(timeout).await?;
+        self.check_view()?;
         self.check_faults(faults)?;
         let asked = self.shared.services.with(|services, _, now| services.resize_committee(now, wish.clone(), faults));
         asked.map_err(|why| to_mesh_error(why.into()))?;
-        self.joined(timeout).await?;
-        if let Err(error) = self.check_view() {
-            self.shared.services.with(Services::cancel_resize);
-            return Err(error);
-        }
         if self.inspect(|layer, node| !layer.exists() && wish.fill(&[], &node.members()).is_empty()) {
             self.shared.services.with(Services::cancel_resize);
-            return Err(to_mesh_error(gossip_committee::Refused::Members.into()).hint("no live member has these tags"));
+            return Err(to_mesh_error(Refused::Members.into()).hint("no live member has these tags"));
         }
 
-        let done =
-            self.shared.runtime.timeout(timeout, self.until(|services, _| !services.is_resizing_committee())).await;
+        let resized = self.with_cluster_majority(self.until(|services, _| !services.is_resizing_committee()));
+        let done = self.shared.runtime.timeout(timeout, resized).await;
         self.check_faults(faults)?;
         let is_stored = self.inspect(|layer, _| Growth::of(layer)) == Some(wish);
         match done.transpose()? {
@@ -158,16 +159,27 @@ impl<P: Address> Committee<P> {
     /// Waits until this member has joined its cluster. Before that it cannot tell whether there is a committee.
     ///
     /// # Errors
-    /// Returns an error if that takes longer than `timeout`, or this member stops.
+    /// Returns [`ErrorKind::Incomplete`] if that takes longer than `timeout`, and another error if this member stops.
     pub async fn joined(&self, timeout: Duration) -> Result<()> {
-        let joined = self.until(|services, _| services.knows_cluster() || services.committee().committee().has_vote());
-        self.shared.runtime.timeout(timeout, joined).await.ok_or_else(|| {
-            Error::new(
-                ErrorKind::Timeout,
-                "this member has not joined its cluster yet, so it cannot tell whether a committee already exists",
-            )
-            .hint("`gossip status` shows what it is waiting for")
-        })?
+        let joined =
+            self.until(|services, _| services.has_found_cluster() || services.committee().committee().has_vote());
+        self.shared.runtime.timeout(timeout, joined).await.ok_or_else(not_joined)?
+    }
+
+    /// Runs a call that may bootstrap a committee, unless half of the known members are or go down first.
+    ///
+    /// The bootstrap is then cancelled. Otherwise both sides of a partition would resume theirs when it heals.
+    async fn with_cluster_majority<T>(&self, call: impl Future<Output = Result<T>>) -> Result<T> {
+        let is_cut_off = |services: &mut Services<P>, node: &Node<P>| {
+            !services.committee().committee().exists() && 2 * node.members().live() <= node.counted_members()
+        };
+        let cancel = async {
+            self.until(is_cut_off).await?;
+            self.shared.services.with(Services::cancel_resize);
+            self.with(|layer, node, now| layer.withdraw(node, now));
+            Err(self.to_error(Refused::NoMajority.into()))
+        };
+        or(call, cancel).await
     }
 
     /// Rejects a member list that would lose the quorum. Queries the seats directly, because failure detection lags.
@@ -200,7 +212,7 @@ impl<P: Address> Committee<P> {
 
     fn check_view(&self) -> Result<()> {
         if self.may_miss_committee() {
-            return Err(to_mesh_error(gossip_committee::Refused::PartialView.into()));
+            return Err(to_mesh_error(Refused::PartialView.into()));
         }
         Ok(())
     }

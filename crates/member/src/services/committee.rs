@@ -61,7 +61,7 @@ impl<P: Peer> Services<P> {
     /// rule one out, although each [knows its peers' keys](Self::knows_cluster).
     #[doc(hidden)]
     pub fn has_found_cluster(&self) -> bool {
-        self.readiness.is_ready()
+        self.knows_cluster() && self.readiness.is_ready()
     }
 
     /// Runs on committee and membership events, when the member has joined or starts draining, and on the seats' timer.

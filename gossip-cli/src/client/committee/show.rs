@@ -6,7 +6,6 @@ use gossip_api::current::{
 
 use crate::args::CommitteeArgs;
 use crate::client::http::Client;
-use crate::client::status::has_partial_view;
 use crate::declared::TWO_SEATS;
 use crate::exit::Failure;
 use crate::output::{self, printable};
@@ -35,12 +34,6 @@ pub(in crate::client) async fn committee(client: &Client, args: CommitteeArgs, j
         }
         answer
     };
-    if !json && answer.members.is_empty() && has_partial_view(client).await {
-        return output::line(
-            "this agent has refused keys, so it cannot tell whether a committee \
-             exists; run the command on another member",
-        );
-    }
     answer.show(json, print)?;
     if answer.mode == Mode::ReadOnly {
         return Err(Failure::unacknowledged("the committee is read-only because too few of its members are alive")

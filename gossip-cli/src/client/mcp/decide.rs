@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use gossip_api::current::{
-    self as api, Decision, GetCommittee, GetConfig, GetInfo, GetStatus, ListDecisions, ListLocks, ListMembers, Mode,
-    millis,
+    self as api, Decision, GetCommittee, GetConfig, GetInfo, ListDecisions, ListMembers, Mode, millis,
 };
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::CallToolResult;
@@ -70,13 +69,11 @@ impl Mesh {
     /// does this, because the operator chooses the seats of a long-lived cluster.
     pub(super) async fn ensure_committee(&self) -> Result<(), Failure> {
         let is_missing = async || Ok::<_, Failure>(self.request(&GetCommittee).await?.mode == Mode::None);
-        if !is_missing().await? {
+        // An agent that is still joining cannot tell yet, so only the second check may fail.
+        if is_missing().await.is_ok_and(|is_missing| !is_missing) {
             return Ok(());
         }
         sleep(FOUNDING_DELAY).await;
-        // The agent calls its knowledge stale while it has not joined its cluster.
-        let has_joined = !self.request(&ListLocks { local: true }).await?.stale;
-        let members = self.request(&GetStatus).await?.typed.members;
         let declared = self.request(&GetConfig).await?.typed.config["agent"]["committee"].take();
         let is_declared = declared.is_number() || declared.as_array().is_some_and(|names| !names.is_empty());
         if !is_missing().await? {
@@ -85,12 +82,8 @@ impl Mesh {
 
         let obstacle = if is_declared {
             "the declared one waits for its members to join"
-        } else if !has_joined {
-            "this member has not joined its cluster yet"
         } else if self.agent == Agent::Shared {
             "the operator of this agent must create one"
-        } else if members.alive <= members.suspect + members.down {
-            "this member does not reach most of the cluster"
         } else {
             let mut request = api::SetCommittee::default();
             request.size = Some(self.committee_size().await?);

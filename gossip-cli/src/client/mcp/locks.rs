@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::current::{self as api, GetStatus, ListLocks};
+use gossip_api::current::{self as api, ListLocks};
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
@@ -70,10 +70,7 @@ impl Mesh {
                 _ = timeout(RELEASE_TIMEOUT, self.await_release(&[(key.name.clone(), token)])).await;
                 Ok(("The lock was released.".into(), state(&key, None)))
             }
-            Some(token) => {
-                self.check_single_committee().await?;
-                Ok(("You still hold the lock.".into(), state(&key, token)))
-            }
+            Some(token) => Ok(("You still hold the lock.".into(), state(&key, token))),
             None if release => Err(Failure::input("you do not hold this lock").hint(
                 "pass the `owner` that acquired it; a lock is released when its session ends, so the client must keep \
                  one session open",
@@ -84,7 +81,6 @@ impl Mesh {
 
     async fn acquire(&self, call: &RequestId, key: LockKey, deadline: Instant) -> Outcome {
         self.ensure_committee().await?;
-        self.check_single_committee().await?;
         let client = self.client()?;
         let wait = deadline.saturating_duration_since(Instant::now());
         // A claim with hardly any time would end before the committee has answered. Without time it tries once.
@@ -116,17 +112,6 @@ impl Mesh {
     async fn has_other_owner(&self, key: &LockKey) -> bool {
         let locks = self.locks.lock().await;
         locks.iter().any(|(other, lock)| other.name == key.name && other.owner != key.owner && lock.token().is_some())
-    }
-
-    /// Fails while the cluster has two committees, because each of them would grant a lock.
-    async fn check_single_committee(&self) -> Result<(), Failure> {
-        let problems = self.request(&GetStatus).await?.typed.problems;
-        match problems.into_iter().find(|problem| problem.kind == "second_committee") {
-            Some(problem) => {
-                Err(Failure::failed(problem.problem).hint("an operator must dissolve one of the committees"))
-            }
-            None => Ok(()),
-        }
     }
 
     /// Releases all locks of the session, and waits until the committee has decided that.

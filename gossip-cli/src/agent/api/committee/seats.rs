@@ -16,8 +16,14 @@ use crate::profile::parse_tags;
 /// Default time to wait for a decision, in milliseconds.
 const TIMEOUT_MS: u64 = 10_000;
 
+/// Shows the committee, or that there is none. Fails if this agent cannot tell.
+pub(crate) fn get(state: &State) -> Result<api::Committee, ApiError> {
+    state.committee.check_discovery()?;
+    Ok(show(state))
+}
+
 /// Shows who is in the committee, and whether it can decide.
-pub(crate) fn show(state: &State) -> api::Committee {
+fn show(state: &State) -> api::Committee {
     state.committee.inspect(|layer, node| {
         let (members, seats) = (node.members(), layer.seats());
         let named = |id: &NodeId| CommitteeMember {
