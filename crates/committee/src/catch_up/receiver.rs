@@ -263,7 +263,13 @@ impl<M: Machine> Committee<M> {
         if unproven.attesters.len() >= faults.honest_threshold(seats.len()) {
             let state = self.receiver.unproven.take().and_then(|unproven| State::read(&unproven.state));
             let least = self.discovery.dropped_height(self.wire_id()).max(self.next_height());
-            let Some(state) = state.filter(|state| state.now.height >= least) else { return };
+            let Some(state) = state.filter(|state| state.now.height >= least) else {
+                if self.state.is_none() && faults == Faults::Crashes && height < least {
+                    // The sender keeps serving its snapshot for as long as it is requested, so ask for a newer one.
+                    self.send([from], &Message::NeedPart { height: least, part: 0 });
+                }
+                return;
+            };
             if self.state.as_ref().is_some_and(|own| !state.may_follow(own)) {
                 self.history.record_divergence(now, from);
             } else {
