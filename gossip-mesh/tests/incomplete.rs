@@ -81,7 +81,7 @@ fn new_members_that_have_only_met_each_other_do_not_answer_for_the_cluster() {
         assert!(coverage().await.estimate() < 0.5);
         assert!(is_incomplete(b.query(Query::new("load", ""))));
         assert!(is_incomplete(b.committee().get_within("leader", 10 * S).await));
-        assert!(is_incomplete(b.lock("door").await) && is_incomplete(b.committee().joined(S).await));
+        assert!(is_incomplete(b.lock("door").await) && is_incomplete(b.committee().check_discovery()));
 
         net.heal();
         b.ready().await?;

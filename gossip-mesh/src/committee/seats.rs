@@ -161,8 +161,7 @@ impl<P: Address> Committee<P> {
     /// # Errors
     /// Returns [`ErrorKind::Incomplete`] if that takes longer than `timeout`, and another error if this member stops.
     pub async fn joined(&self, timeout: Duration) -> Result<()> {
-        let joined =
-            self.until(|services, _| services.has_found_cluster() || services.committee().committee().has_vote());
+        let joined = self.until(|services, _| services.knows_cluster() || services.committee().committee().has_vote());
         self.shared.runtime.timeout(timeout, joined).await.ok_or_else(not_joined)?
     }
 
