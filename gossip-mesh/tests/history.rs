@@ -80,7 +80,7 @@ fn a_skipped_message_is_not_new_after_a_restart() {
         net.crash(&c).await;
 
         let c = start().await?;
-        let events = c.events();
+        let events = c.event_batches(EventFilter::default(), false);
         net.sleep(20 * S).await;
         a.topic("t").publish(vec![7; 3]).await?;
         assert_eq!(next_lengths(events, 1).await, [3]);

@@ -25,7 +25,7 @@ pub async fn serve_in_memory(mesh: &Mesh, connections: mpsc::Receiver<DuplexStre
 fn start(mesh: &Mesh, connections: mpsc::Receiver<DuplexStream>) -> Server {
     // There is no configuration to reload, so nobody receives those requests.
     let (reload_requests, _) = mpsc::channel(1);
-    let state = State::new(mesh, PathBuf::new(), None, reload_requests).expect("a member with an inbox");
+    let state = State::new(mesh, PathBuf::new(), None, false, reload_requests).expect("a member with an inbox");
     Server::start(Mutex::new(connections), (), Guard::Owner, Arc::new(state))
 }
 
