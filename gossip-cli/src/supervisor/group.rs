@@ -52,7 +52,9 @@ impl Group {
 /// An entry of `/proc`.
 pub(super) struct Listed {
     pub(super) pid: i32,
+    pub(super) parent: i32,
     pub(super) group: Group,
+    pub(super) session: i32,
     /// The state as `ps` shows it.
     state: char,
 }
@@ -65,6 +67,7 @@ pub(super) fn processes() -> impl Iterator<Item = Listed> {
         // The fields follow the program's name, which may contain anything.
         let mut fields = str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?.split_whitespace();
         let state = fields.next()?.chars().next()?;
-        Some(Listed { pid, group: Group(Pid::from_raw(fields.nth(1)?.parse().ok()?)), state })
+        let mut number = || fields.next()?.parse::<i32>().ok();
+        Some(Listed { pid, parent: number()?, group: Group(Pid::from_raw(number()?)), session: number()?, state })
     })
 }

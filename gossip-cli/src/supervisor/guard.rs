@@ -12,16 +12,17 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signal::SigSet;
 use nix::unistd::{Pid, getpgrp};
 
-use super::group::{AFTER_KILL, Group, POLL, processes};
+use super::family::Family;
+use super::group::{AFTER_KILL, Group, POLL};
 use super::terminal;
 use crate::output;
 
 /// The guard's name in `ps`. This program becomes a guard when it is started under that name.
-const NAME: &str = "gossip-guard";
-/// Environment variable that names a run. The guard finds a command by it if this process dies while starting it.
+pub(super) const NAME: &str = "gossip-guard";
+/// Environment variable that names a run. It identifies the command's processes in other groups.
 pub(super) const MARK: &str = "GOSSIP_RUN";
 
 static GUARD: Mutex<Guard> = Mutex::new(Guard { process: None, connection: None, runs: BTreeMap::new() });
@@ -128,29 +129,21 @@ pub(super) fn take_role() -> Option<ExitCode> {
             None => runs.remove(&line),
         };
     }
-    let mut groups: Vec<Group> =
-        runs.values().filter(|group| **group > 1).map(|group| Group(Pid::from_raw(*group))).collect();
-    terminal::hand_back(&groups, supervisor);
-    groups.iter().for_each(|group| group.signal(Signal::SIGKILL));
-    for (run, _) in runs.iter().filter(|(_, group)| **group == 0) {
+    let own_group = |group: i32| (group > 1).then(|| Group(Pid::from_raw(group)));
+    let mut families: Vec<Family> = runs.iter().map(|(run, group)| Family::new(run, own_group(*group))).collect();
+    families.iter_mut().for_each(Family::discover);
+    terminal::hand_back(&families.iter().flat_map(Family::groups).collect::<Vec<_>>(), supervisor);
+    families.iter_mut().for_each(Family::kill);
+    if runs.values().any(|group| *group == 0) {
         // A program's environment appears in `/proc` a moment after its start.
         std::thread::sleep(10 * POLL);
-        groups.extend(marked(run).inspect(|group| group.signal(Signal::SIGKILL)));
     }
+
     let killed = Instant::now();
-    while groups.iter().any(|group| group.is_alive()) && killed.elapsed() < AFTER_KILL {
+    while families.iter_mut().any(Family::is_alive) && killed.elapsed() < AFTER_KILL {
+        families.iter_mut().for_each(Family::kill);
         std::thread::sleep(POLL);
     }
-    groups.iter().filter(|group| group.is_alive()).for_each(|group| group.report_survivors());
+    families.iter().for_each(Family::report_survivors);
     Some(ExitCode::SUCCESS)
-}
-
-/// The groups of the processes that belong to a run.
-fn marked(run: &str) -> impl Iterator<Item = Group> {
-    let mark = format!("{MARK}={run}");
-    let is_marked = move |pid| {
-        let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-        environment.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
-    };
-    processes().filter(move |process| process.group.0.as_raw() > 1 && is_marked(process.pid)).map(|found| found.group)
 }

@@ -2,6 +2,7 @@
 //! rules.
 
 mod capture;
+mod family;
 mod group;
 mod guard;
 #[cfg(target_os = "linux")]

@@ -1,4 +1,4 @@
-//! Starts a command in a process group of its own, passes signals on, and stops the group.
+//! Starts a command in a process group of its own, passes signals on, and stops all groups that it has started.
 
 use std::ffi::OsString;
 use std::io;
@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::family::Family;
 use super::group::{AFTER_KILL, Group, POLL};
 use super::guard::{Guarded, MARK};
 use super::terminal::Terminal;
@@ -85,7 +86,15 @@ impl Command {
         let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
         let (orders, received) = mpsc::unbounded_channel();
         let grace = self.grace;
-        let mut run = Run { group, grace, is_ending: false, has_sigterm: false, kill_at: None };
+        let mut run = Run {
+            group,
+            family: Family::new(&guarded.0, Some(group)),
+            grace,
+            is_ending: false,
+            has_sigterm: false,
+            is_stopping: false,
+            kill_at: None,
+        };
         let ended = task::spawn(async move {
             let status = run.supervise(child, received).await;
             let is_interrupted = status.as_ref().is_ok_and(|status| status.signal() == Some(Signal::SIGINT as i32));
@@ -108,7 +117,7 @@ fn withhold_invite(command: &mut std::process::Command) {
 }
 
 impl Process {
-    /// Waits for the command's own process. If the command was stopped, also waits for its whole group. Cancel safe.
+    /// Waits for the command's own process. If the command was stopped, also waits for all its groups. Cancel safe.
     pub(crate) async fn wait(&mut self) -> io::Result<ExitStatus> {
         (&mut self.ended).await?
     }
@@ -133,10 +142,14 @@ impl Control {
 
 struct Run {
     group: Group,
+    family: Family,
     grace: Duration,
     /// Whether the command was told to end.
     is_ending: bool,
+    /// Whether SIGTERM was passed on to its own group.
     has_sigterm: bool,
+    /// Whether a forced stop has begun.
+    is_stopping: bool,
     kill_at: Option<Instant>,
 }
 
@@ -169,27 +182,34 @@ impl Run {
                     }
                 }
                 () = sleep_until(self.kill_at.unwrap_or_else(Instant::now)), if self.kill_at.is_some() && killed.is_none() => {
-                    self.group.signal(Signal::SIGKILL);
+                    self.family.kill();
                     killed = Some(Instant::now());
                 }
                 () = sleep(POLL), if status.is_some() => {}
             }
             let Some(status) = status else { continue };
-            if !self.group.is_alive() {
+            if !self.family.is_alive() {
                 // A process that was started while the group was being listed may have been missed.
-                self.group.signal(Signal::SIGKILL);
+                self.family.kill();
                 return Ok(status);
             }
-            if killed.is_some_and(|killed| killed.elapsed() > AFTER_KILL) {
-                self.group.report_survivors();
+            let Some(killed) = killed else { continue };
+            if killed.elapsed() > AFTER_KILL {
+                self.family.report_survivors();
                 return Ok(status);
             }
+            // A process may have started another group just before it was killed.
+            self.family.kill();
         }
     }
 
     fn pass(&mut self, signal: Signal) {
+        let is_ending = matches!(signal, Signal::SIGHUP | Signal::SIGINT | Signal::SIGQUIT | Signal::SIGTERM);
+        if is_ending {
+            self.family.discover();
+        }
         self.group.signal(signal);
-        if matches!(signal, Signal::SIGHUP | Signal::SIGINT | Signal::SIGQUIT | Signal::SIGTERM) {
+        if is_ending {
             // A stopped process handles a signal only once it is continued.
             self.group.signal(Signal::SIGCONT);
             self.is_ending = true;
@@ -198,9 +218,15 @@ impl Run {
     }
 
     fn stop(&mut self, grace: Duration) {
-        if !std::mem::replace(&mut self.has_sigterm, true) {
-            self.group.signal(Signal::SIGTERM);
-            self.group.signal(Signal::SIGCONT);
+        if !std::mem::replace(&mut self.is_stopping, true) {
+            self.family.discover();
+            // The command's own group comes first, so that a script does not continue after its child has ended.
+            if !self.has_sigterm {
+                self.group.signal(Signal::SIGTERM);
+                self.group.signal(Signal::SIGCONT);
+            }
+            self.family.signal_others(Signal::SIGTERM);
+            self.family.signal_others(Signal::SIGCONT);
         }
         self.kill_at = self.kill_at.into_iter().chain(Instant::now().checked_add(grace)).min();
     }

@@ -21,7 +21,7 @@ const STUBBORN: &str =
 #[test]
 fn a_command_has_ended_when_its_own_process_has() {
     for_each(ALL, |user| {
-        let mut trial = Trial::new(user, "sleep 600 & echo $! > child");
+        let mut trial = Trial::new(user, "timeout 1h sleep 600 & echo $! > child");
         trial.start("exec sh run");
         let child = trial.pid("child");
         trial.wait_for_end("succeeded");
@@ -86,6 +86,42 @@ fn the_loss_of_the_agent_stops_the_whole_group() {
         until("the child's end", || state(child).is_none());
         assert_eq!(trial.read("got"), "TERM");
     });
+}
+
+/// A job with children in other groups. Only the one that writes `daemon` has opted out of supervision.
+const SCATTERED: &str = r#"note='trap "" TERM; echo $$ > $0; exec sleep 600'
+    timeout 1h sh -c "$note" group &
+    setsid -f sh -c "$note" session
+    env -i PATH="$PATH" timeout 1h sh -c "$note" unmarked &
+    env -u GOSSIP_RUN setsid -f sh -c "$note" daemon
+    wait"#;
+
+#[test]
+fn a_forced_stop_ends_every_group_before_the_lock_or_task_is_released() {
+    for signal in [Signal::SIGHUP, Signal::SIGKILL] {
+        for_each(WRAPPERS, |user| {
+            let mut trial = Trial::new(user, SCATTERED);
+            trial.start("exec sh run");
+            let children = ["group", "session", "unmarked", "daemon"].map(|file| trial.pid(file));
+            trial.signal(signal);
+            match user {
+                User::Work => until("the end", || trial.get("/v1/tasks")["tasks"][0]["state"] != "running"),
+                _ => trial.wait_for_end("failed"),
+            }
+            assert_eq!(children.map(|child| state(child).is_some()), [false, false, false, true], "{signal}");
+        });
+    }
+}
+
+#[test]
+fn a_killed_nested_supervisor_leaves_no_command_behind() {
+    let inner = "sh -c 'trap \"\" TERM; echo $$ > child; exec sleep 600'";
+    let mut trial = Trial::new(User::Lock, &format!("'{GOSSIP}' --socket a.sock lock inner -- {inner}"));
+    trial.start("exec sh run");
+    let child = trial.pid("child");
+    trial.signal(Signal::SIGTERM);
+    trial.exit_code();
+    assert_eq!(state(child), None);
 }
 
 #[test]

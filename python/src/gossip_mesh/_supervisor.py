@@ -4,12 +4,12 @@ import asyncio
 import contextlib
 import logging
 import os
-import signal
 import socket
 import subprocess
 import sys
 from typing import Any
 
+from ._descendants import MARK, kill_descendants, kill_group
 from ._invite import environment_of_jobs
 from ._stage import EXIT_SECONDS, RETIRE, Stage
 from .errors import Error
@@ -34,8 +34,9 @@ def _interpreter_options() -> list[str]:
 class Child:
     """A process with workers. It reports its stages on its lifeline, and stops when the line is closed."""
 
-    def __init__(self, process: asyncio.subprocess.Process, lifeline: socket.socket) -> None:
+    def __init__(self, process: asyncio.subprocess.Process, lifeline: socket.socket, mark: str) -> None:
         self.pid = process.pid
+        self._mark = mark
         self.has_worked = False
         self._lifeline = lifeline
         self._loop = asyncio.get_running_loop()
@@ -47,6 +48,7 @@ class Child:
     async def start(cls, arguments: list[str], address: str) -> "Child":
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
+        mark = os.urandom(8).hex()
         with theirs:
             # In a session of its own, the programs that its tasks run do not get the terminal's Ctrl-C.
             process = await asyncio.create_subprocess_exec(
@@ -54,10 +56,10 @@ class Child:
                 *["-m", "gossip_mesh._process", str(theirs.fileno()), *arguments],
                 stdin=asyncio.subprocess.DEVNULL,
                 pass_fds=[theirs.fileno()],
-                env=environment_of_jobs() | {"GOSSIP_SOCKET": address},
+                env=environment_of_jobs() | {"GOSSIP_SOCKET": address, MARK: mark},
                 start_new_session=True,
             )
-        return cls(process, ours)
+        return cls(process, ours, mark)
 
     def _read_stages(self) -> None:
         with contextlib.suppress(OSError):
@@ -73,7 +75,11 @@ class Child:
     async def _clean_up_after(self, process: asyncio.subprocess.Process) -> str:
         """Returns how the process has ended."""
         code = await process.wait()
-        self.kill()
+        if code == 0:
+            # Daemons that its jobs have started survive a graceful stop.
+            kill_group(self.pid)
+        else:
+            self.kill()
         self._read_stages()
         self._loop.remove_reader(self._lifeline)
         self._lifeline.close()
@@ -88,9 +94,8 @@ class Child:
             self._lifeline.shutdown(socket.SHUT_WR)
 
     def kill(self) -> None:
-        """Kills the process and its children."""
-        with contextlib.suppress(ProcessLookupError, PermissionError):
-            os.killpg(self.pid, signal.SIGKILL)
+        """Kills the process and all programs that it has started."""
+        kill_descendants(self.pid, self._mark)
 
 
 class Succession:
