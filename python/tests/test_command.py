@@ -3,6 +3,7 @@
 import asyncio
 import os
 import signal
+import unittest
 from unittest import mock
 
 from gossip_mesh import TaskFailed
@@ -39,6 +40,26 @@ if not mark.exists():
 
 @worker
 def other() -> None: ...
+"""
+
+
+UNRULY_MODULE = """
+import logging.config, os, signal, subprocess
+from gossip_mesh import worker
+
+@worker
+def fail() -> None:
+    handlers = {"all": {"class": "logging.StreamHandler"}}
+    logging.config.dictConfig({"version": 1, "handlers": handlers, "root": {"handlers": ["all"]}})
+    raise KeyError("no-such-customer")
+
+@worker
+def spawn(is_daemon: bool) -> int:
+    return subprocess.Popen(["sleep", "600"], start_new_session=True, env={} if is_daemon else None).pid
+
+@worker
+def crash() -> None:
+    os.kill(os.getpid(), signal.SIGKILL)
 """
 
 
@@ -105,6 +126,28 @@ class CommandTest(CommandCase):
         pid = await soon(a.run("work"))
         command.kill()
         await eventually(lambda: asyncio.sleep(0, not is_running(pid)))
+
+    async def test_a_failure_is_logged_after_the_loggers_were_disabled(self) -> None:
+        a = await self.member("a")
+        (self.folder / "unruly.py").write_text(UNRULY_MODULE)
+        command = await self.command("unruly", f"--socket={a.address}")
+        await a.submit("fail", retries=0)
+        await self.logged(command, "no-such-customer")
+
+    @unittest.skipUnless(os.path.exists("/proc/self/environ"), "needs /proc")
+    async def test_a_crash_ends_programs_in_other_sessions(self) -> None:
+        a = await self.member("a")
+        (self.folder / "unruly.py").write_text(UNRULY_MODULE)
+        command = await self.command("unruly", f"--socket={a.address}")
+        child, daemon = [await soon(a.run("spawn", it)) for it in (False, True)]
+        try:
+            await a.submit("crash", retries=0)
+            await self.logged(command, "starting a replacement")
+            await eventually(lambda: asyncio.sleep(0, not is_running(child)))
+            self.assertTrue(is_running(daemon))
+        finally:
+            for pid in filter(is_running, (child, daemon)):
+                os.kill(pid, signal.SIGKILL)
 
     async def test_a_failed_start_says_why(self) -> None:
         a = await self.member("a")

@@ -81,6 +81,9 @@ async def _work(modules: Modules, lifeline: socket.socket, arguments: argparse.N
         if not await _ends_before(stop, hook):
             return
 
+    # By default, `dictConfig` and `fileConfig` disable all loggers that exist when a module or a hook calls them.
+    log.disabled = job_log.disabled = False
+
     async with Mesh.connect(patience=math.inf, slots=arguments.slots) as mesh:
         if stop.is_set():
             return

@@ -218,6 +218,8 @@ class Worker:
         if not run.is_awaited:
             return
         if error := end.get("error"):
-            # Log the failure, because there may be no caller waiting for the task.
+            # Log the failure, because there may be no caller waiting for the task. A call of `dictConfig` or
+            # `fileConfig` may have disabled the logger at any time.
+            log.disabled = False
             log.warning("task %s of %s has failed in try %d: %s", task.id, ",".join(self.skills), task.attempt, error)
         self._pool.results.report(run, end, self._settle)
