@@ -236,7 +236,7 @@ fn one_request_submits_many_tasks_and_one_ends_them() {
     assert_eq!([&again[0]["event"], &again[1]["event"], &again[1]["result"]], ["accepted", "ended", "b\""]);
     assert_eq!(again[1]["details"]["task"], first[0]["task"]);
     assert_eq!(
-        agent.run(&["submit", "--can", "echo", "--text", "x", "--idempotency-key", "k", "--wait"]).ok().stdout,
+        agent.run(&["submit", "--can", "echo", "--text", "a\"", "--idempotency-key", "k", "--wait"]).ok().stdout,
         "b\""
     );
 }

@@ -249,7 +249,8 @@ fn a_refused_line_of_a_batch_has_a_kind() {
 fn a_used_idempotency_key_is_noted_or_refused() {
     let site = Site::new();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);
-    let first = agent.http_json("POST", "/v1/tasks", &json!({ "can": "pay", "idempotency_key": "k" })).json();
+    let first =
+        agent.http_json("POST", "/v1/tasks", &json!({ "can": "pay", "data": "x", "idempotency_key": "k" })).json();
     let id = first["task"].as_str().unwrap();
     assert_eq!(first.get("duplicate"), None);
 
@@ -257,6 +258,7 @@ fn a_used_idempotency_key_is_noted_or_refused() {
     let again = submit("pay").ok();
     assert!(again.stdout.trim() == id && again.stderr.contains("no new task"), "{again:?}");
     submit("mail").refused(7, &[id, "nothing was submitted"]);
+    agent.run(&["submit", "--can", "pay", "--text", "y", "--idempotency-key", "k"]).refused(7, &[id, "input"]);
 }
 
 /// The command of a worker with 40 slots, under these options of `ulimit`. Each task prints its own limit of open files.

@@ -15,7 +15,7 @@ from typing import Annotated
 from fastapi import FastAPI, Header, HTTPException, Request
 from jobs import Invoice, Order, make_invoice
 
-from gossip_mesh import Mesh, NotFound, TaskOptions, call
+from gossip_mesh import Conflict, Mesh, NotFound, TaskOptions, call
 
 
 @dataclass
@@ -40,7 +40,11 @@ app = FastAPI(lifespan=lifespan)
 async def order(request: Request, order: Order, idempotency_key: Annotated[str | None, Header()] = None) -> Job:
     mesh: Mesh = request.state.mesh
     options = TaskOptions(idempotency_key=idempotency_key) if idempotency_key else TaskOptions()
-    task = await mesh.submit(call(make_invoice, order, datetime.now(timezone.utc).date()), **options)
+    try:
+        task = await mesh.submit(call(make_invoice, order, datetime.now(timezone.utc).date()), **options)
+    except Conflict as error:
+        # The key was used for another order, or on another day.
+        raise HTTPException(409, error.message) from None
     return Job(task.id, "accepted")
 
 

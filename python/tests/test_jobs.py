@@ -44,12 +44,14 @@ class JobTest(Case):
     async def test_an_idempotency_key_gives_the_same_task_and_a_delay_holds_it_back(self) -> None:
         a = await self.member("a")
         a.worker("upper")(str.upper)
-        first, second = [await a.submit("upper", it, idempotency_key="k", delay=3600) for it in "ab"]
+        first, second = [await a.submit("upper", it, idempotency_key="k", delay=3600) for it in "aa"]
         self.assertEqual(await soon(a.run("upper", "c", delay=0.01)), "C")
         self.assertEqual((first.id, (await first.status()).state), (second.id, "waiting"))
         self.assertEqual((first.is_duplicate, second.is_duplicate), (False, True))
         with self.assertRaises(Conflict):
             await soon(a.submit("lower", "a", idempotency_key="k"))
+        with self.assertRaisesRegex(Conflict, first.id):
+            await soon(a.run("upper", "b", idempotency_key="k"))
         await soon(second.cancel())
         self.assertEqual((await first.status()).state, "cancelled")
 

@@ -34,10 +34,15 @@ impl Tasks {
     }
 
     pub(crate) fn link_retry(&mut self, id: TaskId, retry: TaskId) {
-        let Some(record) = self.store.get(id).filter(|record| record.retried_as().is_none()) else { return };
+        let Some(record) = self.get_or_receipt(id).filter(|record| record.retried_as().is_none()) else { return };
         let mut extras = record.extras.clone();
         extras.set(RETRIED_AS, retry.to_string().as_bytes());
-        if extras.as_bytes().len() <= MAX_EXTRAS_LEN {
+        if extras.as_bytes().len() > MAX_EXTRAS_LEN {
+            return;
+        }
+        if record.is_receipt() {
+            self.store.change_receipt(id, |receipt| receipt.extras = extras);
+        } else {
             self.store.change(id, |record| record.extras = extras);
             self.forward_record(id);
         }

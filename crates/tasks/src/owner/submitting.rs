@@ -52,16 +52,19 @@ impl Tasks {
         node: &mut Node<P>,
         now: Instant,
         task: Task,
-        extras: Extras,
+        mut extras: Extras,
     ) -> Result<TaskId, SubmitError> {
         if let Some(id) = self.earlier_task(&task, &extras) {
-            if self.get_or_receipt(id).is_some_and(|earlier| earlier.task.skill != task.skill) {
+            let is_same =
+                |earlier: &Record| earlier.task.skill == task.skill && earlier.extras.is_key_bound_to(&task.payload);
+            if !self.get_or_receipt(id).is_none_or(is_same) {
                 return Err(SubmitError::KeyInUse { by: id });
             }
             self.repeat_past_events(id);
             return Ok(id);
         }
 
+        extras.bind_key_to(&task.payload);
         if extras.as_bytes().len() > MAX_EXTRAS_LEN {
             return Err(SubmitError::TooLarge { max: MAX_EXTRAS_LEN });
         }
