@@ -5,7 +5,7 @@ import concurrent.futures
 from concurrent.futures import Future
 from unittest import mock
 
-from gossip_mesh import AgentUnreachable, InvalidInput, TaskFailed
+from gossip_mesh import AgentUnreachable, InvalidInput, TaskFailed, call
 
 from .support import PATIENCE, Case, eventually, soon
 
@@ -71,14 +71,17 @@ class ExecutorTest(Case):
         self.assertEqual(concurrent.futures.wait(waiting, 0).done, {it for it in waiting if it.cancelled()})
         self.assertTrue(waiting[1].cancelled())
 
-    async def test_an_exception_keeps_its_class_and_the_call_is_not_repeated(self) -> None:
+    async def test_an_exception_keeps_its_class_and_the_call_is_retried_unless_that_is_disabled(self) -> None:
         a = await self.member("a")
         a.worker("divide")(divide)
-        for number, raised in (0, ZeroDivisionError), (-1, Declined):
-            error = a.executor().submit(divide, number).exception(PATIENCE)
+        for pool, number, raised, attempts in (
+            (a.executor(), 0, ZeroDivisionError, 3),
+            (a.executor(retries=0), -1, Declined, 1),
+        ):
+            error = pool.submit(divide, number).exception(PATIENCE)
             self.assertIsInstance(error, raised)
             assert isinstance(error, TaskFailed)
-            self.assertEqual((await a.task(error.task).status()).attempt, 1)
+            self.assertEqual((await a.task(error.task).status()).attempt, attempts)
 
     async def test_a_function_with_another_state_is_refused(self) -> None:
         a = await self.member("a")
@@ -92,6 +95,22 @@ class ExecutorTest(Case):
             self.assertEqual(pool.submit(low.add, 100).result(PATIENCE), 107)
             for function in (high.add, add):
                 self.assertRaisesRegex(InvalidInput, "state of its own", pool.submit, function, 100)
+
+    async def test_a_registered_function_runs_under_its_own_skill(self) -> None:
+        a = await self.member("a")
+        low, high = Tax(7), Tax(19)
+        a.worker("add")(low.add)
+        a.worker("add-high")(high.add)
+        for function, price in (low.add, 107), (high.add, 119):
+            self.assertEqual(await soon(a.run(function, 100)), price)
+            self.assertEqual(await soon(a.run(call(function, 100))), price)
+            self.assertEqual(await soon(a.map(function, [100])), [price])
+            self.assertEqual(await soon(asyncio.wrap_future(a.executor().submit(function, 100))), price)
+
+        # A registration under the function's name takes precedence.
+        a.worker("inverse")(divide)
+        a.worker("divide")(divide)
+        self.assertEqual((await (await a.submit(divide, 1)).status()).skill, "divide")
 
     async def test_a_program_waits_for_its_calls_and_a_callback_may_call_the_mesh(self) -> None:
         a = await self.member("a")

@@ -98,7 +98,7 @@ class Tasks:
 
         If the call is interrupted, the task may still run. To repeat it safely, use an `idempotency_key`.
         """
-        ticket, kind = self._inner._prepare(skill, value, None, options)
+        ticket, kind = self._inner._prepare(skill, value, None, options, is_awaited=False)
         return Task(wait(lambda: self._inner._submit(ticket, kind)))
 
     @overload

@@ -5,7 +5,7 @@
 
 import inspect
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypedDict, TypeVar, cast, overload
@@ -27,6 +27,8 @@ Skills = str | Sequence[str]
 Parts = Iterator[T] | AsyncIterable[T] | Awaitable[Iterator[T] | AsyncIterable[T]]
 
 _DECLARATION = "__gossip_worker__"
+# The default if the caller waits for the result, and so sees a failure. Other tasks get the agent's default of ten.
+_RETRIES_IF_AWAITED = 2
 
 
 class TaskOptions(TypedDict, total=False):
@@ -139,17 +141,25 @@ class Target:
             return cls(declaration.skills, skill, Signature(skill), declaration.options)
         return cls([_name(skill)], skill, Signature(skill))
 
+    def as_registered(self, registrations: list[list[str]]) -> "Target":
+        """Selects the skills under which the function is registered, because its name may belong to another one."""
+        if not registrations or any(set(self.skills) & set(it) for it in registrations):
+            return self
+        return replace(self, skills=registrations[0])
+
     @property
     def result_kind(self) -> Any:
         return self.signature.result_kind if self.signature else None
 
-    def fields(self, options: TaskOptions) -> Json:
+    def fields(self, options: TaskOptions, *, is_awaited: bool = False) -> Json:
         """The fields of a submission, without its input."""
         check_options(options)
         first, *others = self.skills or [""]
         fields: Json = {"can": first, **self.options, **options}
         if others:
             fields["skills"] = others
+        if is_awaited and fields.get("retries") is None and not fields.get("once"):
+            fields["retries"] = _RETRIES_IF_AWAITED
         # `millis` would round a delay of zero up.
         if not fields.get("delay"):
             fields.pop("delay", None)

@@ -41,12 +41,15 @@ class Tasks(Workers):
 
     def _target(self, skill: Skill) -> Target:
         target = skill.target if isinstance(skill, Call) else Target.of(skill)
-        if target.function and has_state(target.function) and not self._offers(target.function):
+        registrations = self._skills_of(target.function) if target.function else []
+        if target.function and has_state(target.function) and not registrations:
             hint = "a worker would use its own state: pass the skill name to allow that, or the state as an argument"
             raise InvalidInput(f"{target.function!r} has state of its own, which is not sent to workers", hint)
-        return target
+        return target.as_registered(registrations)
 
-    def _prepare(self, skill: Skill, value: object, kind: object, options: TaskOptions) -> tuple[Ticket, object]:
+    def _prepare(
+        self, skill: Skill, value: object, kind: object, options: TaskOptions, *, is_awaited: bool = True
+    ) -> tuple[Ticket, object]:
         """Converts the input, and checks the kind of the result before any work is done. Any thread may call it."""
         target = self._target(skill)
         if isinstance(skill, Call) and not (isinstance(value, str) and not value):
@@ -54,7 +57,7 @@ class Tasks(Workers):
         data = skill.data if isinstance(skill, Call) else encode_arguments((value,), {})
         kind = target.result_kind if kind is None else kind
         reader(kind)
-        return Ticket(data, target.fields(options)), kind
+        return Ticket(data, target.fields(options, is_awaited=is_awaited)), kind
 
     @overload
     async def submit(self, skill: Call[T], **options: "Unpack[TaskOptions]") -> Task[T]: ...
@@ -93,7 +96,7 @@ class Tasks(Workers):
 
         Not cancel safe: the task may still run. To submit it again safely, use an `idempotency_key`.
         """
-        return await self._submit(*self._prepare(skill, value, None, options))
+        return await self._submit(*self._prepare(skill, value, None, options, is_awaited=False))
 
     async def _submit(self, ticket: Ticket, kind: object) -> Task[Any]:
         self.api.check()
@@ -266,7 +269,8 @@ class Tasks(Workers):
         target = self._target(skill)
         kind = target.result_kind if kind is None else kind
         reader(kind)
-        return Batch(self._submitter, target.fields(options), kind, return_exceptions=return_exceptions)
+        fields = target.fields(options, is_awaited=True)
+        return Batch(self._submitter, fields, kind, return_exceptions=return_exceptions)
 
     async def stream(
         self, skill: Skill, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]"

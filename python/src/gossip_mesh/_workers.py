@@ -80,5 +80,6 @@ class Workers(Session):
         await in_service(worker.finished)
         self._workers.pop(worker).cancel()
 
-    def _offers(self, function: Callable[..., Any]) -> bool:
-        return any(it.function.call == function for it in self._workers.copy())
+    def _skills_of(self, function: Callable[..., Any]) -> list[list[str]]:
+        """The skills of each registration of a function."""
+        return [it.skills for it in self._workers.copy() if it.function.call == function]

@@ -140,7 +140,7 @@ class Executor(concurrent.futures.Executor):
         self._lock = threading.Lock()
 
     def submit(self, fn: Callable[..., T] | str, /, *args: Any, **kwargs: Any) -> Future[T]:
-        """Submits a task for the skill `fn`, or for the name of the function."""
+        """Submits a task for the skill `fn`, or for the skill of the function."""
         target = self._target_of(fn)
         tolerance = None
         if target.signature and not declaration_of(fn):
@@ -148,7 +148,7 @@ class Executor(concurrent.futures.Executor):
             tolerance = self._tolerances.setdefault(name, Tolerance(name))
         else:
             reader(target.result_kind)
-        fields = {"retries": 0} | target.fields(self._options)
+        fields = target.fields(self._options, is_awaited=True)
         call = _Call(Ticket(encode_arguments(args, kwargs), fields), target, self._submitter, tolerance)
         call.ticket.on_end.add(lambda _: self._ended.put(call))
         with self._lock:
