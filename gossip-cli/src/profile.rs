@@ -21,8 +21,9 @@ pub(crate) fn parse_tags(list: &[String]) -> Result<BTreeMap<String, String>, Fa
     let mut tags = BTreeMap::new();
     for tag in list {
         let (key, value) = parse_tag(tag)?;
-        if tags.insert(key.clone(), value).is_some() {
-            return Err(Failure::input(format!("the tag `{key}` is specified more than once")));
+        if tags.insert(key.clone(), value.clone()).is_some_and(|other| other != value) {
+            return Err(Failure::input(format!("the tag `{key}` is specified more than once, with different values"))
+                .hint("a member has one value for each tag; to give it several roles, use a key for each"));
         }
     }
     Ok(tags)

@@ -42,8 +42,9 @@ Examples:
   gossip work --can thumb --arg -- convert ./{} -resize 200 ./{}.png
 
 The command runs once for each task. It gets the input on standard input. Its standard output is the result, at most 16
-MiB. Exit code 0 means success, and any other code means failure. Submitters cannot choose the command. Its environment
-includes GOSSIP_TASK, GOSSIP_TRY and GOSSIP_CAN, and GOSSIP_SOCKET for commands such as
+MiB. Exit code 0 means success. Exit code 199 fails the task without a retry, and any other code fails the attempt.
+Submitters cannot choose the command. Its environment includes GOSSIP_TASK, GOSSIP_TRY and GOSSIP_CAN, and GOSSIP_SOCKET
+for commands such as
   gossip task progress $GOSSIP_TASK 'page 3 of 9'
 
 If a task fails, its submitter receives the tail of standard error. On Ctrl-C or SIGTERM, the worker finishes its
@@ -152,9 +153,9 @@ pub(crate) struct SubmitArgs {
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) priority: u8,
     /// Maximum number of retries after a failure. Even with 0, some partitions can start a task twice; only --once
-    /// holds in every partition
-    #[arg(long, value_name = "N", default_value_t = 2)]
-    pub(crate) retries: u8,
+    /// holds in every partition [default: 10, or 2 with --wait]
+    #[arg(long, value_name = "N")]
+    pub(crate) retries: Option<u8>,
     /// Start the task at most once, even during a partition. The committee authorizes the start; see `gossip committee`
     #[arg(long, conflicts_with = "retries")]
     pub(crate) once: bool,
@@ -169,7 +170,7 @@ pub(crate) struct SubmitArgs {
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) expires: Option<Duration>,
     /// Deduplicate submissions to this agent by this key, so that the command is safe to retry. Reusing a key with a
-    /// different skill is an error
+    /// different skill or input is an error
     #[arg(long, value_name = "KEY", conflicts_with = "each_line")]
     pub(crate) idempotency_key: Option<String>,
 }

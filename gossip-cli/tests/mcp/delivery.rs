@@ -258,8 +258,24 @@ fn a_model_learns_that_its_idempotency_key_names_an_earlier_task() {
     let site = Site::new();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);
     let mut session = Session::new(&site.arg("a.sock"));
-    let first = agent.http_json("POST", "/v1/tasks", &json!({ "can": "pay", "idempotency_key": "k" })).json();
+    let first =
+        agent.http_json("POST", "/v1/tasks", &json!({ "can": "pay", "data": "x", "idempotency_key": "k" })).json();
     let again = session.call("submit_task", &json!({ "skill": "pay", "text": "x", "idempotency_key": "k" }));
     assert_eq!((&again["task"], &again["duplicate"]), (&first["task"], &json!(true)));
     session.fail("submit_task", &json!({ "skill": "mail", "text": "x", "idempotency_key": "k" }));
+    let conflict = session.fail("submit_task", &json!({ "skill": "pay", "text": "y", "idempotency_key": "k" }));
+    assert!(conflict.contains(first["task"].as_str().unwrap()), "{conflict}");
+}
+
+#[test]
+fn a_model_that_waits_gets_fewer_retries() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    let _worker = agent.stream(&["work", "--can", "echo", "--", "cat"]);
+    let mut session = Session::new(&site.arg("a.sock"));
+    for (wait_seconds, retries) in [(0, 10), (50, 2)] {
+        let task = session.call("submit_task", &json!({ "skill": "echo", "text": "x", "wait_seconds": wait_seconds }));
+        let shown = agent.get(&format!("/v1/tasks/show?task={}", task["task"].as_str().unwrap()));
+        assert_eq!(shown["retries"], retries);
+    }
 }

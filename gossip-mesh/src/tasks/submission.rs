@@ -5,6 +5,7 @@ use std::time::Duration;
 use gossip_tasks::{Extras, Needs, Skill, Task};
 
 use crate::error::{Error, Result};
+use crate::members::require_tag;
 
 /// Maximum length of an idempotency key, in bytes.
 const MAX_KEY_LEN: usize = 128;
@@ -28,9 +29,17 @@ impl Submission {
     /// The maximum delay. A larger value is most likely a timestamp or in the wrong unit.
     pub const MAX_DELAY: Duration = Duration::from_secs(366 * 24 * 3600);
 
+    /// The default number of retries, which outlasts an outage of about four minutes.
+    const RETRIES: u8 = 10;
+
+    /// The default number of retries for calls that wait for the result, whose caller sees a failure.
+    #[doc(hidden)]
+    pub const RETRIES_IF_AWAITED: u8 = 2;
+
     /// Creates a task for a worker that has `skill`.
     pub fn new(skill: &str, input: impl AsRef<[u8]>) -> Self {
-        Self::of(parse_skill(skill).map(|skill| Task::new(skill, input.as_ref())), Extras::default())
+        let task = |skill| Task { retries: Self::RETRIES, ..Task::new(skill, input.as_ref()) };
+        Self::of(parse_skill(skill).map(task), Extras::default())
     }
 
     /// Takes a task and its settings as they are, without the checks of the options.
@@ -48,7 +57,8 @@ impl Submission {
         self.change(|task| task.priority = priority)
     }
 
-    /// Sets the maximum number of retries after a failure. Defaults to 2.
+    /// Sets the maximum number of retries after a failure. Defaults to 10, which takes about four minutes. Choose fewer
+    /// if a caller is waiting for the result.
     pub fn retries(mut self, retries: u8) -> Self {
         self.retries = Some(retries);
         self.change(|task| task.retries = retries)
@@ -86,8 +96,9 @@ impl Submission {
     }
 
     /// Makes the submission safe to retry, using a key of 1 to 128 bytes. While this member remembers a task with that
-    /// key, it returns that task: see [`Submitted::is_duplicate`](super::Submitted::is_duplicate). With [`Self::once`]
-    /// the key applies cluster-wide, among tasks with the same skill and needs.
+    /// key, it returns that task: see [`Submitted::is_duplicate`](super::Submitted::is_duplicate). Reusing the key for
+    /// another skill or input is a [conflict](crate::ErrorKind::Conflict). With [`Self::once`] the key applies
+    /// cluster-wide, among tasks with the same skill and needs.
     ///
     /// In a member's first six seconds, the submission waits until its earlier tasks have been recovered from their
     /// replicas.
@@ -133,10 +144,12 @@ impl Submission {
         self
     }
 
-    /// Requires a worker whose member has this tag.
+    /// Requires a worker whose member has this tag. Requiring two values for one key is an error.
     pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
-        self.needs.tags.insert(key.into(), value.into());
-        self
+        match require_tag(&mut self.needs.tags, key.into(), value.into()) {
+            Ok(()) => self,
+            Err(error) => self.fail(error),
+        }
     }
 
     /// Sends tasks with the same key, of 1 to 256 bytes, to the same worker for as long as that worker is alive.

@@ -1,6 +1,7 @@
 //! The options of a submission.
 
 use gossip_mesh::ErrorKind;
+use gossip_mesh::queries::Query;
 use gossip_mesh::tasks::Submission;
 use gossip_mesh::testing::Network;
 use tokio::time::timeout;
@@ -15,12 +16,41 @@ fn a_typed_task_has_a_delay_and_an_idempotency_key() {
         double.work(1, |job| async move { Ok(2 * job.input) })?;
         let options = |task: Submission| task.delay(60 * S).idempotency_key("k");
         let first = double.enqueue(1, options).await?;
-        let second = double.enqueue(5, options).await?;
+        let second = double.enqueue(1, options).await?;
 
         assert!(!first.is_duplicate() && second.is_duplicate());
         assert_eq!(second.result().await?, 2);
         assert!(net.elapsed() >= 60 * S);
         assert_eq!(a.enqueue(options(Submission::new("other", ""))).await.unwrap_err().kind, ErrorKind::Conflict);
+        // The input of a task that is done is no longer stored.
+        let error = double.enqueue(5, options).await.unwrap_err();
+        assert!(error.kind == ErrorKind::Conflict && error.message.contains(&first.id().to_string()), "{error}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_task_outlasts_an_outage_of_minutes_by_default() {
+    Network::run(1, async |net| {
+        let [a] = net.start(["a"]).await?;
+        a.work(
+            "store",
+            1,
+            |job| async move { if job.attempt > 10 { Ok("stored") } else { Err("it is down".into()) } },
+        )?;
+        assert_eq!(a.submit("store", "").await?.result().await?, "stored");
+        assert!(net.elapsed() > 180 * S);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_query_rejects_two_values_of_one_tag() {
+    Network::run(1, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let query = |second| a.query(Query::new("load", "").tag("role", "db").tag("role", second));
+        assert_eq!(query("web").err().map(|error| error.kind), Some(ErrorKind::Invalid));
+        assert!(query("db").is_ok());
         Ok(())
     });
 }
@@ -36,6 +66,7 @@ fn an_invalid_option_is_refused() {
             task().once().retries(1),
             task().retries(1).once(),
             task().skill("?"),
+            task().tag("role", "db").tag("role", "web"),
             task().routing_key(""),
             task().min_trust(f64::NAN),
         ] {

@@ -118,6 +118,7 @@ impl Mesh {
             key: args.key,
             min_trust: args.min_trust,
             data: Some(args.text),
+            retries: (args.wait_seconds > 0).then_some(Submission::RETRIES_IF_AWAITED),
             timeout_ms: milliseconds(args.timeout_seconds),
             repeated: args.idempotency_key.is_some(),
             idempotency_key: args.idempotency_key,

@@ -1,6 +1,6 @@
 //! Command `submit --each-line`. Even if interrupted, it reports which lines were submitted, and their task ids.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -24,6 +24,7 @@ use crate::client::reply::Reply;
 use crate::exit::{Code, Failure};
 use crate::input::Input;
 use crate::lines::Lines;
+use crate::profile::parse_tags;
 use crate::{output, task};
 
 /// No further line is added to a request of this many bytes.
@@ -33,6 +34,7 @@ type Line = Result<(u64, Vec<u8>), Failure>;
 
 struct Batch<'a> {
     args: &'a SubmitArgs,
+    tags: BTreeMap<String, String>,
     json: bool,
     sender: Arc<Sender>,
     ledger: Ledger,
@@ -59,12 +61,13 @@ struct Batch<'a> {
 
 /// Submits each line of the input, and prints the ids in the order of the lines, or the results.
 pub(in crate::client) async fn batch(client: Client, args: &SubmitArgs, json: bool) -> Result<(), Failure> {
+    let tags = parse_tags(&args.filter.tag)?;
     let mut lines = read(&client, &args.file).await?;
     let bar = if args.wait { ProgressBar::new(0) } else { ProgressBar::hidden() };
     let bar = bar.with_style(style("{bar:30} {pos}/{len} {elapsed} {msg}"));
     let sender = Sender::new(Link::new(client, args.wait_options.reconnect, bar.clone()), args);
     let (to_steps, mut steps) = mpsc::unbounded_channel();
-    let mut batch = Batch::new(args, json, sender, to_steps);
+    let mut batch = Batch::new(args, tags, json, sender, to_steps);
     let (mut interrupt, mut is_read) = (Interrupt::catch()?, false);
     loop {
         let reads = !is_read && batch.stop.is_none();
@@ -118,9 +121,16 @@ async fn read(client: &Client, file: &Path) -> Result<mpsc::Receiver<Line>, Fail
 }
 
 impl<'a> Batch<'a> {
-    fn new(args: &'a SubmitArgs, json: bool, sender: Sender, steps: mpsc::UnboundedSender<(u64, Step)>) -> Self {
+    fn new(
+        args: &'a SubmitArgs,
+        tags: BTreeMap<String, String>,
+        json: bool,
+        sender: Sender,
+        steps: mpsc::UnboundedSender<(u64, Step)>,
+    ) -> Self {
         Self {
             args,
+            tags,
             json,
             sender: Arc::new(sender),
             ledger: Ledger::new(args.keep_order || !args.wait),
@@ -148,7 +158,7 @@ impl<'a> Batch<'a> {
                     self.ledger.read(line);
                     bytes += input.len();
                     lines.push(line);
-                    tasks.push(request(self.args, input));
+                    tasks.push(request(self.args, &self.tags, input));
                     next = (bytes < FULL && self.ledger.has_room()).then(|| more.try_recv().ok()).flatten();
                 }
                 // The lines before it are still submitted.

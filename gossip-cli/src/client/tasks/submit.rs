@@ -1,9 +1,11 @@
 //! Command `submit`, for one task.
 
+use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, stdout};
 use std::time::Duration;
 
 use gossip_api::current::{SubmitTask, Task, TaskState, millis};
+use gossip_mesh::tasks::Submission;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::interrupt::Interrupt;
@@ -16,16 +18,18 @@ use crate::client::http::Client;
 use crate::client::input::{Kind, file_or_stdin, text_or_hex};
 use crate::client::reply::Reply;
 use crate::exit::{self, Failure};
+use crate::profile::parse_tags;
 use crate::{digits, output};
 
 pub(in crate::client) async fn submit(client: Client, args: &SubmitArgs, json: bool) -> Result<(), Failure> {
+    let tags = parse_tags(&args.filter.tag)?;
     let input = match &args.text {
         Some(text) => text.clone().into_bytes(),
         None => file_or_stdin(&client, &args.file, Kind::Task).await?,
     };
     let is_large = input.len() > gossip_tasks::LARGE;
     let sender = Sender::new(Link::new(client.clone(), args.wait_options.reconnect, ProgressBar::hidden()), args);
-    let task = match sender.send("the task", request(args, input)).await {
+    let task = match sender.send("the task", request(args, &tags, input)).await {
         Sent::Task(task) => task,
         // The copies of a large input may take longer on a slow path.
         Sent::Unsafe(id, failure) if args.wait && is_large => {
@@ -101,20 +105,20 @@ fn words(task: &Task) -> String {
 }
 
 /// The request that submits a task.
-pub(super) fn request(args: &SubmitArgs, input: Vec<u8>) -> SubmitTask {
+pub(super) fn request(args: &SubmitArgs, tags: &BTreeMap<String, String>, input: Vec<u8>) -> SubmitTask {
     let (data, data_hex) = text_or_hex(input);
     filled!(SubmitTask {
         can: args.can.first().cloned().unwrap_or_default(),
         skills: args.can.iter().skip(1).cloned().collect(),
         share: args.filter.share,
-        tags: args.filter.tag.iter().filter_map(|tag| crate::profile::parse_tag(tag).ok()).collect(),
+        tags: tags.clone(),
         key: args.key.clone(),
         min_trust: args.min_trust,
         data,
         data_hex,
         best: args.choose == Choice::Best,
         priority: args.priority,
-        retries: Some(if args.once { 0 } else { args.retries }),
+        retries: args.retries.or((args.wait && !args.once).then_some(Submission::RETRIES_IF_AWAITED)),
         once: args.once,
         expires_ms: args.expires.map(millis),
         timeout_ms: args.timeout.map(millis),

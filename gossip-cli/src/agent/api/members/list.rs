@@ -1,6 +1,6 @@
 //! Lists members, explains their status, and makes them leave.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::net::SocketAddr;
 
 use gossip_api::current::{self as api, ListMembers, MarkedLeft, MemberCounts, Person, Verdict, Why, millis};
@@ -13,13 +13,13 @@ use crate::agent::api::lists::{List, Rendered, with_rows};
 use crate::agent::api::names::{member_named, member_preferring, name_of};
 use crate::agent::api::state::State;
 use crate::agent::api::status::card;
-use crate::profile::{Profile, parse_tag};
+use crate::profile::{Profile, parse_tags};
 
 /// Selects members. Every condition that is given must match.
 struct Filter {
     statuses: Vec<api::Status>,
     name: Option<String>,
-    tags: Vec<(String, String)>,
+    tags: BTreeMap<String, String>,
 }
 
 pub(crate) async fn members(state: &State, request: &ListMembers) -> Result<Rendered<api::Members>, ApiError> {
@@ -128,7 +128,7 @@ impl Filter {
             (true, true) => api::Status::ALL,
             (true, false) => &[api::Status::Alive, api::Status::Suspect],
         };
-        let tags = request.tag.iter().map(|tag| parse_tag(tag)).collect::<Result<_, _>>()?;
+        let tags = parse_tags(&request.tag)?;
         Ok(Self { statuses: statuses.to_vec(), name: request.name.clone(), tags })
     }
 
