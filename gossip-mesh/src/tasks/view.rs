@@ -55,7 +55,9 @@ impl<P: Address> View<'_, P> {
     /// Returns whether a task that is missing locally may still exist, because the member is still joining or querying
     /// its peers.
     pub fn is_in_doubt(&self, id: TaskId) -> bool {
-        self.tasks.is_joining() || self.tasks.is_fetching(id)
+        // A member knows what has become of its own recent tasks, and of those for which it has a receipt.
+        let is_known = id.origin == self.node.identity() || self.tasks.receipt(id).is_some();
+        self.tasks.is_joining() && !is_known || self.tasks.is_fetching(id)
     }
 
     /// Like [`Mesh::tasks_by_skill`](crate::Mesh::tasks_by_skill), for all skills or only one.

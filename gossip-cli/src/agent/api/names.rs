@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use gossip_core::{Members, NodeId, Status};
 
 use super::error::ApiError;
+use super::gate;
 use super::state::State;
+use crate::exit::Failure;
 use crate::profile::Profile;
 
 /// Finds the member with this name or id. A member with a new key pair shares its name with its former id, so a live
@@ -35,6 +37,11 @@ pub(super) fn member_preferring(
         Some((name_of(&members, id), id))
     });
     found.ok_or_else(|| {
+        if !gate::knows_members(state) {
+            return Failure::incomplete(format!("this agent has not joined yet, so the member {named:?} may exist"))
+                .hint("`gossip status` shows why; if its contacts are gone, use `gossip join`")
+                .into();
+        }
         ApiError::not_found(format!("no member {named:?} is known")).hint("`gossip members --all` shows names and ids")
     })
 }

@@ -7,7 +7,7 @@ use gossip_tasks::{RateError, Score, Verdict};
 use super::error::ApiError;
 use super::names::{member_named, name_of};
 use super::state::State;
-use super::tasks::{locate, needs, unknown};
+use super::tasks::{locate, needs, not_found};
 use crate::agent::tasks::rounded;
 use crate::mesh_error::failure;
 use crate::profile::parse_tags;
@@ -23,7 +23,7 @@ pub(super) async fn rate(state: &State, RateTask { task, verdict }: RateTask) ->
     };
     let id = locate(&state.tasks, &task).await?;
     let worker = state.tasks.rate(id, judged).await.map_err(|error| match error {
-        RateError::Unknown => unknown(&task),
+        RateError::Unknown => not_found(&state.tasks, id),
         _ => ApiError::failed(format!("{task}: {error}"))
             .hint("a failed task counts against its worker automatically, so it does not need a rating"),
     })?;

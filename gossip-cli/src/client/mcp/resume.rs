@@ -83,14 +83,14 @@ impl Mesh {
         note
     }
 
-    /// An item with the input of a task. `None` if the task is done, or if its input was evicted.
+    /// An item with the input of a task. `None` if the task is done, or if its input is unavailable.
     async fn input(&self, task: &str, max_bytes: Option<u64>) -> Result<Option<Value>, Failure> {
         if let Some(taken) = self.taken.lock().await.get(task) {
             return Ok(Some(taken.run.clone()));
         }
         match self.request(&filled!(ShowInput { task: task.into(), max_bytes })).await {
             Ok(input) => Ok(Some(input.json)),
-            Err(failure) if matches!(failure.kind, Kind::NotFound | Kind::ResultGone) => Ok(None),
+            Err(failure) if matches!(failure.kind, Kind::NotFound | Kind::ResultGone | Kind::Incomplete) => Ok(None),
             Err(failure) => Err(failure),
         }
     }

@@ -223,7 +223,7 @@ impl Mesh {
             let (rest, json) = self.deliver(call, id, task, offset)?;
             return Ok((format!("The task has ended. This copy is kept until you have read all of it.{rest}"), json));
         }
-        if failure.kind == Kind::NotFound && self.submitted.is_open(&id).await {
+        if matches!(failure.kind, Kind::NotFound | Kind::Incomplete) && self.submitted.is_open(&id).await {
             return Err(
                 failure.hint("it may still run if a member that has a copy rejoins; `wait` then reports its result")
             );

@@ -12,6 +12,7 @@ use gossip_mesh::queries::{self, Counts, News, Replies, Reply};
 use hyper::StatusCode;
 
 use crate::agent::api::error::ApiError;
+use crate::agent::api::gate;
 use crate::agent::api::http::request::bytes;
 use crate::agent::api::http::stream::{self, Sender, Stream};
 use crate::agent::api::names::{member_named, name_of, names_of};
@@ -30,6 +31,9 @@ pub(crate) async fn send(
     state: &State,
     SendMessage { to, data, data_hex }: SendMessage,
 ) -> Result<Delivered, ApiError> {
+    if member_named(state, &to).is_err() {
+        gate::await_members(state).await?;
+    }
     let (name, id) = member_named(state, &to)?;
     let data = bytes("data", data, data_hex)?;
     let sending = state.handle.send_to(id, inbox::PORT, &data).map_err(|failure| undelivered(&name, failure))?;
