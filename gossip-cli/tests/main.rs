@@ -79,6 +79,8 @@ mod small_packets;
 mod snapshots;
 mod stream_lane;
 mod switching;
+mod task_defaults;
+mod task_results;
 mod tasks;
 mod text_and_bytes;
 mod top;

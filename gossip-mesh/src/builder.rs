@@ -52,6 +52,8 @@ pub(crate) struct Wishes {
     pub(crate) tasks: gossip_tasks::TasksConfig,
     #[cfg(feature = "tasks")]
     pub(crate) max_delayed: Option<usize>,
+    #[cfg(feature = "tasks")]
+    pub(crate) max_result_disk_bytes: u64,
     #[cfg(feature = "committee")]
     pub(crate) committee: Option<gossip_member::Declared>,
 }
@@ -114,6 +116,8 @@ impl<T: Transport> Builder<T> {
             tasks: gossip_tasks::TasksConfig::default(),
             #[cfg(feature = "tasks")]
             max_delayed: None,
+            #[cfg(feature = "tasks")]
+            max_result_disk_bytes: gossip_member::MAX_RESULT_DISK_BYTES,
             #[cfg(feature = "committee")]
             committee: None,
         };
@@ -306,6 +310,14 @@ impl<T: Transport> Builder<T> {
     #[cfg(feature = "tasks")]
     pub fn max_delayed(mut self, tasks: usize) -> Self {
         self.wishes.max_delayed = Some(tasks);
+        self
+    }
+
+    /// Sets how much of the data directory may hold task results that were evicted from memory. At the limit, the
+    /// oldest are dropped. The default is 1 GiB.
+    #[cfg(feature = "tasks")]
+    pub fn max_result_disk_bytes(mut self, bytes: u64) -> Self {
+        self.wishes.max_result_disk_bytes = bytes;
         self
     }
 

@@ -57,6 +57,8 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) queries: queries::Waiting,
     #[cfg(feature = "tasks")]
     pub(crate) tasks: Mutex<crate::tasks::Clients>,
+    #[cfg(feature = "tasks")]
+    pub(crate) read_budget: crate::tasks::ReadBudget,
     #[cfg(feature = "committee")]
     pub(crate) committee: gossip_committee_handle::CommitteeHandle<P>,
     #[cfg(feature = "committee")]
@@ -124,6 +126,8 @@ impl<P: Address> Shared<P> {
             queries: queries::Waiting::default(),
             #[cfg(feature = "tasks")]
             tasks: Mutex::default(),
+            #[cfg(feature = "tasks")]
+            read_budget: crate::tasks::ReadBudget::default(),
             #[cfg(feature = "committee")]
             committee,
             #[cfg(feature = "committee")]

@@ -1,5 +1,6 @@
 """Retries by hand, results that were dropped, and a stop for good."""
 
+import asyncio
 import tempfile
 from pathlib import Path
 
@@ -34,6 +35,42 @@ class QueueTest(Case):
         await soon(a.task(latest).result())
         again = await b.api.call("POST /v1/tasks/retry", task=first)
         self.assertEqual((again["task"], again["duplicate"], len(runs)), (latest, True, 3))
+
+    async def test_only_calls_that_wait_have_two_retries(self) -> None:
+        a = await self.member("a")
+        a.worker("upper")(str.upper)
+        await soon((await a.submit("upper", "x")).result())
+        await soon(a.run("upper", "x"))
+        await soon(a.map("upper", "x"))
+        await soon(anext(a.stream("upper", "x")))
+        await soon(a.run("upper", "x", retries=7))
+        tasks = sorted((await a.api.call("GET /v1/tasks"))["tasks"], key=lambda it: it["task"])
+        self.assertEqual([it["retries"] for it in tasks], [10, 2, 2, 2, 7])
+
+    async def test_equal_sets_are_the_same_input(self) -> None:
+        a = await self.member("a")
+        # These numbers collide in a small hash table, so they are iterated in the order of insertion.
+        tasks = [await a.submit("sum", set(it), idempotency_key="k") for it in ([0, 8], [8, 0])]
+        self.assertEqual(tasks[0].id, tasks[1].id)
+
+    async def test_evicted_results_are_read_from_the_data_directory(self) -> None:
+        folder = self.new_folder()
+        (folder / "gossip.toml").write_text('tasks.max_bytes = "1MB"')
+        mesh = await self.member("a", data_dir=folder / "data", args=["--config", str(folder / "gossip.toml")])
+        runs = []
+
+        @mesh.worker("fill")
+        async def fill(text: str) -> str:
+            runs.append(text)
+            return text * 50_000
+
+        letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMN"
+        ids = [(await mesh.submit("fill", it, idempotency_key=it)).id for it in letters]
+        await soon(mesh.task(ids[-1]).result())
+        results = await soon(asyncio.gather(*(mesh.task(it).result() for it in ids)))
+        self.assertTrue(results == [it * 50_000 for it in letters])
+        self.assertTrue(await soon(mesh.run("fill", "a", idempotency_key="a")) == results[0])
+        self.assertEqual(len(runs), len(letters))
 
     async def test_a_key_of_the_caller_outlasts_its_result(self) -> None:
         config = self.new_folder() / "gossip.toml"

@@ -30,6 +30,10 @@ use crate::reputation::Reputation;
 use crate::seats::{Declared, Seats};
 use crate::services::Services;
 
+/// The default of [`Settings::max_result_disk_bytes`]: 1 GiB.
+#[cfg(feature = "tasks")]
+pub const MAX_RESULT_DISK_BYTES: u64 = 1 << 30;
+
 /// Everything that a member needs besides its disk. Create it with [`Settings::new`], and change fields as needed.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -70,6 +74,9 @@ pub struct Settings<P> {
     /// The limits of tasks.
     #[cfg(feature = "tasks")]
     pub tasks: TasksConfig,
+    /// Maximum size of the files with evicted task results, in bytes. Defaults to [`MAX_RESULT_DISK_BYTES`].
+    #[cfg(feature = "tasks")]
+    pub max_result_disk_bytes: u64,
     /// Divisor for the retention periods of tasks and their permits. Only simulations should change it.
     #[cfg(feature = "tasks")]
     pub horizons: std::num::NonZeroU32,
@@ -131,6 +138,8 @@ impl<P> Settings<P> {
             inbox: None,
             #[cfg(feature = "tasks")]
             tasks: TasksConfig::default(),
+            #[cfg(feature = "tasks")]
+            max_result_disk_bytes: MAX_RESULT_DISK_BYTES,
             #[cfg(feature = "tasks")]
             horizons: std::num::NonZeroU32::MIN,
             host: None,
@@ -253,7 +262,10 @@ impl<P: Peer> Member<P> {
         #[cfg(feature = "committee")]
         node.piggyback_acknowledgements(port::COMMITTEE);
         #[cfg(feature = "tasks")]
-        let mut tasks = open_tasks(&mut node, now, settings.tasks, settings.horizons, disk.as_mut().zip(stored))?;
+        let task_disk = disk.as_mut().zip(stored);
+        #[cfg(feature = "tasks")]
+        let mut tasks =
+            open_tasks(&mut node, now, settings.tasks, settings.horizons, settings.max_result_disk_bytes, task_disk)?;
         #[cfg(feature = "tasks")]
         let reputation = load_reputation(&mut tasks, &node, now);
         let inbox = settings.inbox.map(|unread| open_inbox(&mut node, unread, disk.is_some()));
@@ -401,13 +413,14 @@ fn open_tasks<P: Peer>(
     now: Instant,
     config: TasksConfig,
     horizon_divisor: std::num::NonZeroU32,
+    archive_quota: u64,
     disk: Option<(&mut Disk, Stored)>,
 ) -> Result<Tasks, OpenError> {
     let mut tasks = Tasks::new(node, config);
     tasks.shorten_horizons(horizon_divisor);
     tasks.support_claims();
     if let Some((disk, stored)) = disk {
-        disk.tasks = TaskFiles::open(&mut tasks, node, now, &stored).map_err(|_| OpenError::Tasks)?;
+        disk.tasks = TaskFiles::open(&mut tasks, node, now, &stored, archive_quota).map_err(|_| OpenError::Tasks)?;
     }
     tasks.flush_once_a_turn();
     Ok(tasks)

@@ -4,7 +4,7 @@
 use gossip_committee::registry::ClientNews;
 use gossip_core::Event;
 #[cfg(feature = "tasks")]
-use gossip_tasks::{News, TaskId};
+use gossip_tasks::{ArchiveJob, News, TaskId};
 
 use crate::disk::Write;
 use crate::inbox::InboxMessage;
@@ -39,6 +39,11 @@ pub enum Output<P> {
     /// A task event. The changes that caused it are on disk, unless the disk is failing.
     #[cfg(feature = "tasks")]
     Task(News),
+    /// Perform this operation on the files with evicted task results, and then call
+    /// [`Tasks::handle_archive_job`](gossip_tasks::Tasks::handle_archive_job). Only emitted if
+    /// [`Stored::task_archive`](crate::Stored::task_archive) is set.
+    #[cfg(feature = "tasks")]
+    Archive(ArchiveJob),
     /// Emitted instead of [`News::Kept`] for a task that this member could not persist.
     #[cfg(feature = "tasks")]
     TaskNotSaved {

@@ -22,6 +22,8 @@ mod presence;
 #[cfg(all(any(unix, windows), feature = "data-dir"))]
 pub mod report;
 #[cfg(all(any(unix, windows), feature = "data-dir"))]
+mod results;
+#[cfg(all(any(unix, windows), feature = "data-dir"))]
 mod seen;
 #[cfg(all(any(unix, windows), feature = "data-dir"))]
 #[cfg_attr(unix, path = "system_unix.rs")]
@@ -35,6 +37,7 @@ pub use {
     data_dir::{DataDir, Start},
     journal::{Batch, Journal},
     part::{Part, Saved},
+    results::Results,
     seen::Seen,
 };
 

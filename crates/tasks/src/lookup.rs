@@ -15,6 +15,7 @@ use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
 use crate::links::outbox::Sent;
 use crate::news::News;
+use crate::store::memory::JustFetched;
 use crate::task::TaskId;
 use crate::tasks::Tasks;
 use crate::wire::Message;
@@ -33,6 +34,7 @@ pub(crate) struct Lookups {
     open: BTreeMap<TaskId, Lookup>,
     /// Origins resolved by other members, oldest first.
     origins: VecDeque<NodeId>,
+    pub(crate) just_fetched: JustFetched,
     /// When the pending lookups are checked next.
     pub(crate) deadline: Option<Instant>,
 }
@@ -45,7 +47,8 @@ struct Lookup {
 }
 
 impl Tasks {
-    /// Fetches a task's record from its owner. Returns false without sending anything if this member is the owner.
+    /// Fetches a task's record from its owner. Returns false without sending anything if this member is the owner, or
+    /// has [archived](Tasks::is_archived) the task.
     ///
     /// [`News::Fetched`] follows. [`Tasks::get`] then returns the task for at least a minute, unless no replica knows
     /// it.
@@ -55,7 +58,7 @@ impl Tasks {
     pub fn fetch<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) -> bool {
         self.run_command(node, now, |tasks| {
             let is_known = tasks.store.get(id).is_some();
-            if (id.origin == tasks.me || is_known) && tasks.is_owner(id) {
+            if tasks.is_archived(id) || (id.origin == tasks.me || is_known) && tasks.is_owner(id) {
                 return false;
             }
             // Callers share a pending lookup, unless the task is known: its state may have changed since the last
@@ -118,6 +121,9 @@ impl Tasks {
         let log = self.store.logs.get_mut(&id.origin).filter(|log| log.records.contains_key(&id.number));
         if let Some(log) = log.filter(|log| log.drop_at.is_some()) {
             log.fetched.insert(id.number);
+        }
+        if self.store.get(id).is_some_and(|record| record.has_ended() && record.is_large()) {
+            self.lookups.just_fetched.add(self.now, id);
         }
         self.news.push_back(News::Fetched(id));
     }

@@ -150,9 +150,9 @@ impl Tasks {
         self.news.pop_front()
     }
 
-    /// Returns this member's record of a task.
+    /// Returns this member's record of a task, if it is in memory.
     pub fn get(&self, id: TaskId) -> Option<&Record> {
-        self.store.get(id)
+        self.store.get(id).or_else(|| self.store.archive.unwritten(id))
     }
 
     /// Returns all tasks that this member owns or has a copy of.

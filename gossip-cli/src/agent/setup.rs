@@ -51,6 +51,7 @@ fn builder(args: &AgentArgs, settings: &Settings) -> Builder {
         .relay_limit(file.agent.relay_bytes_per_second)
         .drain_time(file.agent.drain_time())
         .max_delayed(file.tasks.max_delayed)
+        .max_result_disk_bytes(file.tasks.max_result_disk_bytes)
         .task_limits(file.tasks.with_weights(file.agent.task_weights));
     builder = settings.invite.iter().cloned().fold(builder, Builder::invite);
     builder = file.agent.committee.get().into_iter().fold(builder, Builder::committee);

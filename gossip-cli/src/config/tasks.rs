@@ -1,5 +1,6 @@
 //! Table `[tasks]`: the limits of tasks. A change needs a restart.
 
+use gossip_member::MAX_RESULT_DISK_BYTES;
 use gossip_tasks::{LARGE, TasksConfig};
 use serde::{Deserialize, Serialize};
 use toml::Value;
@@ -17,12 +18,13 @@ pub(crate) struct TasksTable {
     pub(crate) max_delayed: usize,
     max_bytes: usize,
     max_payload: usize,
+    pub(crate) max_result_disk_bytes: u64,
 }
 
 impl Default for TasksTable {
     fn default() -> Self {
         let TasksConfig { max_tasks, max_bytes, max_payload, .. } = TasksConfig::default();
-        Self { max_tasks, max_delayed: 100_000, max_bytes, max_payload }
+        Self { max_tasks, max_delayed: 100_000, max_bytes, max_payload, max_result_disk_bytes: MAX_RESULT_DISK_BYTES }
     }
 }
 

@@ -12,6 +12,8 @@ use gossip_core::{Peer, SnapshotPieces, SnapshotSum};
 use gossip_handle::Handle;
 use gossip_member::{Batch, InboxMessage, OpenError, Pieces, Stored, Write};
 use gossip_store::{DataDir, Journal, Log, Part, Seen};
+#[cfg(feature = "tasks")]
+use gossip_tasks::{ArchiveJob, ArchiveLocation};
 
 use super::Opened;
 use crate::error::{Cause, Error, ErrorKind, Result};
@@ -34,6 +36,8 @@ pub(crate) struct Files {
     name: String,
     keys: Mutex<Journal>,
     tasks: Mutex<Part>,
+    #[cfg(feature = "tasks")]
+    results: gossip_store::Results,
     committee: Mutex<Log>,
     seen: Option<SeenFile>,
 }
@@ -50,6 +54,8 @@ impl Files {
             dir.set_joining(true).map_err(failure)?;
         }
         let (tasks, saved) = Part::open(folder, TASKS).map_err(failure)?;
+        #[cfg(feature = "tasks")]
+        let results = gossip_store::Results::new(folder);
         let (committee, logged) = Log::open(folder).map_err(failure)?;
         let before = Seen::read(folder).map_err(|error| {
             Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", folder.display()))
@@ -63,12 +69,24 @@ impl Files {
             is_joining: dir.is_joining(),
             task_snapshot: saved.state,
             tasks: saved.batches.into_iter().map(read).collect(),
+            #[cfg(feature = "tasks")]
+            task_archive: Some(results.list().map_err(failure)?),
             committee_synced: logged.as_ref().map_or(0, |logged| logged.synced),
             committee: logged.map(|logged| logged.bytes),
             ..Stored::default()
         };
         let (keys, tasks, committee) = (Mutex::new(start.journal), Mutex::new(tasks), Mutex::new(committee));
-        let files = Self { dir, folder: folder.into(), name: start.name.clone(), keys, tasks, committee, seen };
+        let files = Self {
+            dir,
+            folder: folder.into(),
+            name: start.name.clone(),
+            keys,
+            tasks,
+            #[cfg(feature = "tasks")]
+            results,
+            committee,
+            seen,
+        };
         Ok(Opened {
             name: start.name,
             generation: start.identity.generation,
@@ -164,6 +182,23 @@ impl Files {
             Write::Committee { bytes, replace } => lock(&self.committee).write(&bytes, replace).map(|()| 0),
         }
         .map_err(|error| error.message)
+    }
+
+    /// Performs an operation on the files with evicted task results. Returns the item that was read, if any.
+    #[cfg(feature = "tasks")]
+    pub(crate) fn run_archive_job(&self, job: ArchiveJob) -> Result<Vec<u8>, String> {
+        self.check_present()?;
+        let outcome = match job {
+            ArchiveJob::Read(location) => return self.read_result(location),
+            ArchiveJob::Write { file, items, total_bytes } => self.results.write(file, &items, total_bytes),
+            ArchiveJob::Delete(files) => self.results.delete(&files),
+        };
+        outcome.map(|()| Vec::new()).map_err(|error| error.message)
+    }
+
+    #[cfg(feature = "tasks")]
+    pub(crate) fn read_result(&self, location: ArchiveLocation) -> Result<Vec<u8>, String> {
+        self.results.read(location.file, location.item).map_err(|error| error.message)
     }
 
     /// Replaces the snapshot and returns its length. No crash leaves an incomplete snapshot without the marker.

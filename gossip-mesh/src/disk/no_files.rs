@@ -66,6 +66,16 @@ impl Files {
         match *self {}
     }
 
+    #[cfg(feature = "tasks")]
+    pub(crate) fn run_archive_job(&self, _: gossip_tasks::ArchiveJob) -> Result<Vec<u8>, String> {
+        match *self {}
+    }
+
+    #[cfg(feature = "tasks")]
+    pub(crate) fn read_result(&self, _: gossip_tasks::ArchiveLocation) -> Result<Vec<u8>, String> {
+        match *self {}
+    }
+
     pub(crate) fn write<P: Peer>(&self, _: Write, _: &Handle<P>) -> Result<u64, String> {
         match *self {}
     }

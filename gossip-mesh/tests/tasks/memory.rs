@@ -15,7 +15,8 @@ fn large_results_go_first_and_their_keys_stay() {
         // The default memory limit and all results are scaled down by the same factor.
         let divisor = sized(8, 1);
         let limits = || TasksConfig { max_bytes: TasksConfig::default().max_bytes / divisor, ..TasksConfig::default() };
-        let start = || net.member("a").task_limits(limits()).data_dir(folder.path().join("a")).start();
+        let start =
+            || net.member("a").task_limits(limits()).max_result_disk_bytes(0).data_dir(folder.path().join("a")).start();
         let mesh = start().await?;
         mesh.work(
             "fill",

@@ -17,6 +17,9 @@ pub struct Stored {
     pub task_snapshot: Option<Vec<u8>>,
     /// The batches of [`Write::Tasks`] that this snapshot does not cover, in their order.
     pub tasks: Vec<Batch>,
+    /// The number and the first item of each file with evicted task results, in ascending order. `None` if the driver
+    /// does not store such files, in which case evicted results are dropped.
+    pub task_archive: Option<Vec<(u64, Vec<u8>)>>,
     /// The committee's log.
     pub committee: Option<Vec<u8>>,
     /// The length in bytes up to which the committee's log is known to be synced, or 0. An invalid record within

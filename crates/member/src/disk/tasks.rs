@@ -41,7 +41,11 @@ impl TaskFiles {
         node: &mut Node<P>,
         now: Instant,
         stored: &Stored,
+        archive_quota: u64,
     ) -> Result<Self, Damaged> {
+        if stored.task_archive.is_some() {
+            tasks.enable_archive(archive_quota);
+        }
         let snapshot = match &stored.task_snapshot {
             Some(file) => {
                 let (unix_ms, bytes) = file.split_first_chunk().ok_or(Damaged)?;
@@ -62,6 +66,9 @@ impl TaskFiles {
                 absent: Duration::from_millis(now_ms - stopped_ms),
             };
             tasks.restore_aged(node, now, age, bytes)?;
+        }
+        if let Some(files) = &stored.task_archive {
+            tasks.restore_archive(node, now, stopped_ms, files);
         }
         tasks.track_changes();
 

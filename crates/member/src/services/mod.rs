@@ -263,6 +263,12 @@ impl<P: Peer> Services<P> {
                 return Some(Output::Write(write));
             }
             #[cfg(feature = "tasks")]
+            if self.tasks.has_archive_job()
+                && let Some(job) = self.tasks.poll_archive_job(now, node.wall_clock(now))
+            {
+                return Some(Output::Archive(job));
+            }
+            #[cfg(feature = "tasks")]
             if let Some(write) =
                 self.disk.as_mut().and_then(|disk| disk.tasks.poll_write(&mut self.tasks, now, node.wall_clock(now)))
             {
@@ -418,6 +424,7 @@ impl<P: Peer> Layer<P> for Services<P> {
         }
         #[cfg(feature = "tasks")]
         if (self.are_tasks_saved() && (Layer::<P>::has_news(&self.tasks) || self.cancellations.has_outcome()))
+            || self.tasks.has_archive_job()
             || self.has_task_handoff_output()
             || self.reputation.is_behind(&self.tasks)
         {

@@ -192,7 +192,8 @@ impl Tasks {
     /// Returns the task that was submitted at this member with the idempotency key in `extras`, if there is one.
     pub fn duplicate_of(&self, extras: &Extras) -> Option<TaskId> {
         let id = self.store.find_by_idempotency_key(self.me.id, extras.idempotency_key()?)?;
-        let wants_new_run = !extras.has_generated_key() && self.receipt(id).is_some_and(Record::may_rerun);
+        let is_gone = !self.is_archived(id);
+        let wants_new_run = is_gone && !extras.has_generated_key() && self.receipt(id).is_some_and(Record::may_rerun);
         (!wants_new_run).then_some(id)
     }
 

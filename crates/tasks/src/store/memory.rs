@@ -3,6 +3,7 @@
 //! Memory is reserved before the data arrives, up to a share of the limit. The share grows with each stage of a task's
 //! life, so an accepted task always has the memory to finish.
 
+use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use gossip_core::Instant;
@@ -15,6 +16,22 @@ use crate::tasks::Tasks;
 const MIN_RESERVE: usize = 8 << 20;
 /// How long the origin protects a new result from eviction, so that the submitter can read it.
 pub(super) const RESULT_GRACE_PERIOD: Duration = Duration::from_secs(2);
+
+/// The large results that the application has just fetched from other members. They may be the oldest in memory, but
+/// must stay until it has read them.
+#[derive(Debug, Default)]
+pub(crate) struct JustFetched(BTreeMap<TaskId, Instant>);
+
+impl JustFetched {
+    pub(crate) fn add(&mut self, now: Instant, id: TaskId) {
+        self.0.retain(|_, until| *until > now);
+        self.0.insert(id, now + RESULT_GRACE_PERIOD);
+    }
+
+    fn contains(&self, now: Instant, id: TaskId) -> bool {
+        self.0.get(&id).is_some_and(|until| *until > now)
+    }
+}
 
 impl Tasks {
     /// Returns the size of the largest input or result that fits in a quarter of the memory.
@@ -53,14 +70,14 @@ impl Tasks {
 
     /// Makes space for a result from another member. One result at a time may exceed the limit, because two full
     /// members would otherwise deadlock. A replica can evict its copy immediately, but an owner must evict its earlier
-    /// results first.
+    /// results first, and so must a member whose application is waiting for the result.
     pub(crate) fn reserve_for_report(&mut self, id: TaskId, len: usize) -> bool {
-        if !self.disk_keeps_up(len) {
+        if !self.disk_keeps_up(len) || len > LARGE && self.store.is_archive_behind() {
             return false;
         }
         self.reserve_memory(len, usize::MAX)
             || self.transfers.bytes() == 0
-                && if self.is_owner(id) {
+                && if self.is_owner(id) || self.is_fetching(id) {
                     self.store.ended_bytes() == 0
                 } else {
                     self.outbox.large_bytes() <= self.config.max_bytes
@@ -78,7 +95,13 @@ impl Tasks {
             return true;
         }
         let needed = self.bytes_in_transit().saturating_add(accounted_bytes(len));
-        needed.saturating_add(self.store.bytes() - self.store.ended_bytes()) <= share && self.evict_results(needed)
+        if needed.saturating_add(self.store.bytes() - self.store.ended_bytes()) > share {
+            return false;
+        }
+        if self.store.is_archive_behind() {
+            return (self.store.bytes() + self.store.receipts.bytes).saturating_add(needed) <= self.config.max_bytes;
+        }
+        self.evict_results(needed)
     }
 
     /// Evicts results that no one is waiting for, until `needed` bytes and a quarter of the memory are free. Returns
@@ -87,7 +110,10 @@ impl Tasks {
         // A replica that misses the outcome would keep the task as unfinished.
         let is_awaited = |id: TaskId, ended_at: Instant| {
             let is_fresh = id.origin.id == self.me.id && ended_at + RESULT_GRACE_PERIOD > self.now;
-            is_fresh || self.transfers.is_copying(id) || self.outbox.is_copying(id)
+            is_fresh
+                || self.lookups.just_fetched.contains(self.now, id)
+                || self.transfers.is_copying(id)
+                || self.outbox.is_copying(id)
         };
         loop {
             let wanted = (self.store.bytes() + self.store.receipts.bytes).saturating_add(needed);

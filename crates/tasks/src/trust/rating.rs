@@ -53,9 +53,13 @@ impl Tasks {
         verdict: Verdict,
     ) -> Result<NodeId, RateError> {
         self.run_command(node, now, |tasks| {
-            let record = tasks.store.get_mut_unindexed(id).ok_or(RateError::Unknown)?;
+            let record = tasks.get_or_receipt(id).ok_or(RateError::Unknown)?;
             let State::Ended { outcome: Outcome::Done, by, .. } = record.state else { return Err(RateError::NotDone) };
-            let earlier = record.verdict.replace(verdict);
+            let earlier = record.verdict;
+            match tasks.store.get_mut_unindexed(id) {
+                Some(record) => record.verdict = Some(verdict),
+                None => tasks.store.change_receipt(id, |receipt| receipt.verdict = Some(verdict)),
+            }
             if earlier != Some(verdict) {
                 tasks.trust.add_verdict(now, by, verdict, earlier);
             }

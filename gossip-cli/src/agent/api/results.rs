@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use gossip_api::current::{ResultEnded, ResultEvent, ResultPart, ResultRefused, ResultStream};
 use gossip_api::current::{UpdateResults, WatchResults};
-use gossip_mesh::Mesh;
 use gossip_mesh::tasks::{Queue, View};
-use gossip_tasks::TaskId;
+use gossip_mesh::{Bytes, Mesh};
+use gossip_tasks::{Record, TaskId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
@@ -20,7 +20,7 @@ use super::names::name_of;
 use super::parts::{Cursor, MAX_PART};
 use super::result_streams::MAX_AWAITED;
 use super::state::State;
-use super::tasks::{REFRESH, not_found, unknown};
+use super::tasks::{REFRESH, load, not_found, unknown};
 use crate::exit::Failure;
 use crate::task;
 
@@ -39,14 +39,14 @@ const QUESTION_GAP: Duration = Duration::from_millis(2);
 /// A line that is waiting to be written.
 struct Line {
     event: ResultEvent,
-    result: Option<Arc<[u8]>>,
-    /// The share of the overflow budget that the line's output occupies.
-    _overflow: Option<OwnedSemaphorePermit>,
+    result: Option<Bytes>,
+    /// The share of the overflow budget that the line's output occupies, or the stream's turn to read from disk.
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl From<ResultEvent> for Line {
     fn from(event: ResultEvent) -> Self {
-        Self { event, result: None, _overflow: None }
+        Self { event, result: None, _permit: None }
     }
 }
 
@@ -65,6 +65,7 @@ pub(super) fn watch(state: &State, request: WatchResults) -> Stream<ResultEvent>
             backlog: Backlog::new(MAX_QUEUED_OUTPUT_BYTES),
             overflow: Arc::clone(&state.results.overflow),
             question_turn: Semaphore::new(1),
+            disk_turn: Arc::new(Semaphore::new(1)),
         }),
         followers: JoinSet::new(),
         by_task: HashMap::new(),
@@ -169,6 +170,8 @@ struct Source {
     backlog: Backlog,
     overflow: Arc<Semaphore>,
     question_turn: Semaphore,
+    /// A stream holds one result from disk at a time, so that a slow reader cannot use up the memory for them.
+    disk_turn: Arc<Semaphore>,
 }
 
 impl Source {
@@ -179,6 +182,13 @@ impl Source {
             () = self.backlog.room() => None,
             permit = Arc::clone(&self.overflow).acquire_many_owned(MAX_LINE_OUTPUT_BYTES) => permit.ok(),
         }
+    }
+
+    async fn end_line_from_disk(&self, queue: &Queue, id: TaskId, task: &str) -> Result<Option<Line>, ApiError> {
+        let turn = Arc::clone(&self.disk_turn).acquire_owned().await.ok();
+        let record = load(queue, id).await?;
+        let line = queue.inspect(|view| end_line(view, &record, task));
+        Ok(line.map(|line| Line { event: line.event, result: record.into_result(), _permit: turn }))
     }
 
     /// Queues the lines of one task, up to its end.
@@ -193,10 +203,14 @@ impl Source {
             let Ok(places) = self.lines.reserve_many(2).await else { return Ok(()) };
             let overflow = self.reserve_output().await;
             let news = queue.inspect(|view| {
-                let may_exist = view.tasks().get(id).is_some() || view.tasks().is_fetching(id);
-                may_exist.then(|| (cursor.read(view.tasks(), id), end_line(view, id, task)))
+                let record = view.tasks().get(id);
+                let may_exist = record.is_some() || view.tasks().is_fetching(id);
+                may_exist.then(|| (cursor.read(view.tasks(), id), record.and_then(|it| end_line(view, it, task))))
             });
-            let (part, end) = news.ok_or_else(|| not_found(&queue, id))?;
+            let (part, end) = match news {
+                Some(news) => news,
+                None => (None, self.end_line_from_disk(&queue, id, task).await?),
+            };
             let has_ended = end.is_some();
             let part = part.map(|part| filled!(ResultPart { task: task.into(), part: part.into() }));
             let part = part.map(ResultEvent::Part);
@@ -204,7 +218,7 @@ impl Source {
             self.backlog.add(len);
             // Keep only as much of the reservation as the part needs.
             let overflow = overflow.and_then(|mut permit| permit.split(len));
-            let part = part.map(|event| Line { event, result: None, _overflow: overflow });
+            let part = part.map(|event| Line { event, result: None, _permit: overflow });
             for (place, line) in places.zip(part.into_iter().chain(end)) {
                 place.send(line);
             }
@@ -247,13 +261,12 @@ fn output_len(event: &ResultEvent) -> usize {
     }
 }
 
-fn end_line(view: &View<'_>, id: TaskId, task: &str) -> Option<Line> {
-    let record = view.tasks().get(id)?;
+fn end_line(view: &View<'_>, record: &Record, task: &str) -> Option<Line> {
     let gossip_tasks::State::Ended { by, result, .. } = &record.state else { return None };
     let state = crate::agent::tasks::state(record);
     let worker = name_of(&view.node.members(), *by);
     let event = ResultEvent::Ended(filled!(ResultEnded { task: task.into(), state, worker }));
-    Some(Line { result: Some(Arc::clone(result)), ..event.into() })
+    Some(Line { result: Some(Bytes::from_owner(Arc::clone(result))), ..event.into() })
 }
 
 fn refusal(task: String, error: ApiError) -> ResultEvent {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use gossip_api::current::{BatchEvent, SubmitTasks, TaskAccepted, TaskEnded, TaskPart, TaskRefused};
 use gossip_mesh::Bytes;
-use gossip_mesh::tasks::{Batch, Queue, Update, View};
-use gossip_tasks::{Copies, TaskId};
+use gossip_mesh::tasks::{Batch, Queue, Submission, Update, View};
+use gossip_tasks::{Copies, Record, TaskId};
 
 use super::error::ApiError;
 use super::http::admission::Class;
@@ -16,7 +16,7 @@ use super::names::name_of;
 use super::parts::{Cursor, MAX_PART, Part};
 use super::state::State;
 use super::tasks;
-use crate::agent::tasks::{row, shortage, state};
+use crate::agent::tasks::{row, row_of, shortage, state};
 use crate::exit::{Code, Failure};
 use crate::task;
 
@@ -41,6 +41,8 @@ struct Answer {
     open: BTreeMap<(TaskId, usize), Open>,
     /// The open tasks that may have more streamed output than was read so far.
     behind: BTreeSet<(TaskId, usize)>,
+    /// The ended tasks whose result has to be read from disk for their last line.
+    archived: Vec<(TaskId, usize)>,
     waits: bool,
     has_details: bool,
 }
@@ -52,7 +54,10 @@ pub(super) async fn submit(state: &State, slot: &Slot, request: SubmitTasks) -> 
     // Under overload, reject each task as a full queue would, so that clients wait for capacity.
     let mut invalid = request.wait.then(|| slot.admit(Class::Wait, &state.http)).and_then(Result::err);
     let admitted = if invalid.is_none() { request.tasks } else { Vec::new() };
-    for body in admitted {
+    for mut body in admitted {
+        if request.wait && !body.once {
+            body.retries.get_or_insert(Submission::RETRIES_IF_AWAITED);
+        }
         match tasks::submission_of(state, body) {
             Ok(submission) => all.push(submission),
             Err(error) => {
@@ -70,7 +75,13 @@ pub(super) async fn submit(state: &State, slot: &Slot, request: SubmitTasks) -> 
     let open =
         places.zip(batch.duplicates().iter().map(|&is_duplicate| Open { is_duplicate, ..Open::default() })).collect();
     let (to, stream) = stream::writer();
-    let answer = Answer { open, behind: BTreeSet::new(), waits: request.wait, has_details: request.details };
+    let answer = Answer {
+        open,
+        behind: BTreeSet::new(),
+        archived: Vec::new(),
+        waits: request.wait,
+        has_details: request.details,
+    };
     task::spawn(answer.write(state.tasks.clone(), batch, lines, to));
     Ok(stream)
 }
@@ -94,8 +105,16 @@ fn refused(first: &Failure, (after, index): (usize, usize)) -> Line {
 impl Answer {
     async fn write(mut self, queue: Queue, mut batch: Batch, mut lines: Vec<Line>, mut to: Writer<BatchEvent>) {
         loop {
-            for (line, bytes) in lines.drain(..) {
-                to.write(&line, bytes.as_ref().map(|(name, bytes)| (*name, &**bytes))).await;
+            for line in lines.drain(..) {
+                write_line(&mut to, line).await;
+            }
+            for place in std::mem::take(&mut self.archived) {
+                if let Some(line) = self.end_line_from_disk(&queue, place).await {
+                    write_line(&mut to, line).await;
+                }
+                if !to.flush().await {
+                    return;
+                }
             }
             if !to.flush().await || self.open.is_empty() {
                 return;
@@ -119,6 +138,15 @@ impl Answer {
                 }
             });
         }
+    }
+
+    async fn end_line_from_disk(&self, queue: &Queue, (id, index): (TaskId, usize)) -> Option<Line> {
+        let record = match tasks::load(queue, id).await {
+            Ok(record) => record,
+            Err(error) => return Some(refused(&error.into_failure(), (0, index))),
+        };
+        let (event, _) = queue.inspect(|view| end_line(view, (id, index), &record, self.has_details))?;
+        Some((event, Some(("result", record.into_result()?))))
     }
 
     /// Adds the last lines of an agent that stops.
@@ -146,7 +174,6 @@ impl Answer {
         let accepted = safe.filter(|_| !open.is_accepted).map(|safe| (safe, details()));
         open.is_accepted |= accepted.is_some();
         let ends = self.waits && open.is_accepted && open.has_ended;
-        let details = ends.then(details).flatten();
         if let Some((safe, details)) = accepted {
             let warning = cx.view.tasks().copies(cx.view.node, id).filter(Copies::is_short).map(shortage);
             let failure = safe.err().map(|problem| tasks::unsafe_task(id, &problem));
@@ -174,27 +201,44 @@ impl Answer {
                 self.behind.insert((id, index));
             }
         }
-        // A task whose result is gone gets no last line. Its client may submit it again, and is then told.
-        if let Some(receipt) = cx.view.tasks().receipt(id).filter(|_| ends && open.is_duplicate) {
-            cx.lines.push(refused(&tasks::result_gone(id, receipt).into_failure(), (0, index)));
-        }
-        if let Some(record) = cx.view.tasks().get(id).filter(|_| ends)
-            && let gossip_tasks::State::Ended { by, result, .. } = &record.state
-        {
-            let line = filled!(TaskEnded {
-                index,
-                task: id.to_string(),
-                state: state(record),
-                worker: name_of(&cx.view.node.members(), *by),
-                attempt: record.starts,
-                details,
-            });
-            cx.lines.push((BatchEvent::Ended(line), Some(("result", Bytes::from_owner(Arc::clone(result))))));
-        }
+        let is_duplicate = open.is_duplicate;
         if ends || open.is_accepted && !self.waits {
             self.open.remove(&(id, index));
         }
+        if ends {
+            self.end(cx, (id, index), is_duplicate);
+        }
     }
+
+    /// Adds the last line of a task that has ended.
+    fn end(&mut self, cx: &mut Cx<'_, '_>, (id, index): (TaskId, usize), is_duplicate: bool) {
+        if let Some(record) = cx.view.tasks().get(id).cloned() {
+            cx.lines.extend(end_line(cx.view, (id, index), &record, self.has_details));
+        } else if cx.view.tasks().is_archived(id) {
+            self.archived.push((id, index));
+        } else if let Some(receipt) = cx.view.tasks().receipt(id).filter(|_| is_duplicate) {
+            // A new task whose result is gone gets no last line. Its client may submit it again, and is then told.
+            cx.lines.push(refused(&tasks::result_gone(id, receipt).into_failure(), (0, index)));
+        }
+    }
+}
+
+fn end_line(view: &mut View<'_>, (id, index): (TaskId, usize), record: &Record, has_details: bool) -> Option<Line> {
+    let gossip_tasks::State::Ended { by, result, .. } = &record.state else { return None };
+    let details = has_details.then(|| Box::new(row_of(view, id, record)));
+    let line = filled!(TaskEnded {
+        index,
+        task: id.to_string(),
+        state: state(record),
+        worker: name_of(&view.node.members(), *by),
+        attempt: record.starts,
+        details,
+    });
+    Some((BatchEvent::Ended(line), Some(("result", Bytes::from_owner(Arc::clone(result))))))
+}
+
+async fn write_line(to: &mut Writer<BatchEvent>, (event, bytes): Line) {
+    to.write(&event, bytes.as_ref().map(|(name, bytes)| (*name, &**bytes))).await;
 }
 
 /// The locked tasks, and the lines that are written once they are free again.

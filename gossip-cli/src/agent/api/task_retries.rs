@@ -8,12 +8,13 @@ use gossip_tasks::{Outcome, Record, TaskId};
 
 use super::error::ApiError;
 use super::state::State;
-use super::tasks::{enqueue, find, known, not_found, show_task};
+use super::tasks::{current, enqueue, find, known, load};
+use crate::agent::tasks::row;
 
 /// Returns the task's latest retry. If that has failed too, or there is none, it submits a new one at this agent.
 pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiError> {
     let mut id = known(&state.tasks, &task).await?;
-    match record(state, id)?.outcome() {
+    match record(state, id).await?.outcome() {
         None => return Err(ApiError::failed(format!("{task} has not ended yet"))),
         Some(Outcome::Done) => {
             return Err(ApiError::failed(format!("{task} is done"))
@@ -23,9 +24,9 @@ pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiE
     }
 
     let mut seen = BTreeSet::new();
-    while let Some(retry) = record(state, id)?.retried_as().filter(|retry| seen.insert(*retry)) {
-        id = fetch_retry(state, id, retry).await?;
-        let mut shown = show_task(&state.tasks, id)?;
+    while let Some(retry) = record(state, id).await?.retried_as().filter(|retry| seen.insert(*retry)) {
+        let mut shown;
+        (id, shown) = fetch_retry(state, id, retry).await?;
         if !shown.state.has_ended() || shown.state == api::TaskState::Done {
             shown.duplicate = true;
             return Ok(shown);
@@ -34,16 +35,19 @@ pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiE
     submit_again(state, id).await
 }
 
-fn record(state: &State, id: TaskId) -> Result<Record, ApiError> {
-    state.tasks.inspect(|view| view.tasks().get(id).cloned()).ok_or_else(|| not_found(&state.tasks, id))
+async fn record(state: &State, id: TaskId) -> Result<Record, ApiError> {
+    Ok(load(&state.tasks, id).await?.clone())
 }
 
-/// Gets the state of a retry from its owner, and returns its whole id.
-async fn fetch_retry(state: &State, task: TaskId, retry: TaskId) -> Result<TaskId, ApiError> {
+/// Gets the state of a retry from its owner, and returns it with its whole id.
+async fn fetch_retry(state: &State, task: TaskId, retry: TaskId) -> Result<(TaskId, api::Task), ApiError> {
     if let Some(id) = state.tasks.locate(&retry.to_string()).await {
         state.tasks.fetch(id).await;
-        if show_task(&state.tasks, id).is_ok() {
-            return Ok(id);
+        if let Some(shown) = state.tasks.inspect(|view| row(view, id)) {
+            return Ok((id, shown));
+        }
+        if let Ok((shown, _)) = current(&state.tasks, id).await {
+            return Ok((id, shown));
         }
     }
     Err(ApiError::failed(format!("{task} was retried as {retry}, which is no longer known"))
@@ -51,7 +55,7 @@ async fn fetch_retry(state: &State, task: TaskId, retry: TaskId) -> Result<TaskI
 }
 
 async fn submit_again(state: &State, id: TaskId) -> Result<api::Task, ApiError> {
-    let failed = record(state, id)?;
+    let failed = record(state, id).await?;
     if failed.task.needs_permit && failed.starts == 0 && failed.outcome() == Some(Outcome::Failed) {
         return Err(ApiError::failed(format!("{id} is a duplicate of another task with the same idempotency key"))
             .hint(format!("`gossip task result {id}` shows the id of the original task")));
