@@ -115,10 +115,12 @@ impl Tasks {
                 || self.transfers.is_copying(id)
                 || self.outbox.is_copying(id)
         };
+        // If data in transit alone exceeds the limit, evicting whole tasks would lose their keys and gain nothing.
+        let can_fit = needed.saturating_add(self.store.bytes() - self.store.ended_bytes()) <= self.config.max_bytes;
         loop {
             let wanted = (self.store.bytes() + self.store.receipts.bytes).saturating_add(needed);
             let fits = wanted <= self.config.max_bytes;
-            if wanted <= self.config.max_bytes / 4 * 3 || !self.store.evict(self.now, !fits, is_awaited) {
+            if wanted <= self.config.max_bytes / 4 * 3 || !self.store.evict(self.now, can_fit && !fits, is_awaited) {
                 return fits;
             }
         }
