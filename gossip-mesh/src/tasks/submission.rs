@@ -29,17 +29,13 @@ impl Submission {
     /// The maximum delay. A larger value is most likely a timestamp or in the wrong unit.
     pub const MAX_DELAY: Duration = Duration::from_secs(366 * 24 * 3600);
 
-    /// The default number of retries, which outlasts an outage of about four minutes.
-    const RETRIES: u8 = 10;
-
     /// The default number of retries for calls that wait for the result, whose caller sees a failure.
     #[doc(hidden)]
     pub const RETRIES_IF_AWAITED: u8 = 2;
 
     /// Creates a task for a worker that has `skill`.
     pub fn new(skill: &str, input: impl AsRef<[u8]>) -> Self {
-        let task = |skill| Task { retries: Self::RETRIES, ..Task::new(skill, input.as_ref()) };
-        Self::of(parse_skill(skill).map(task), Extras::default())
+        Self::of(parse_skill(skill).map(|skill| Task::new(skill, input.as_ref())), Extras::default())
     }
 
     /// Takes a task and its settings as they are, without the checks of the options.
