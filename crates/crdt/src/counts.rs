@@ -35,6 +35,9 @@ pub(crate) trait Counts<W: Writer> {
 
     /// Returns whether a reset has recorded exactly this total as removed.
     fn has_removed(&self, total: &Dot<W>) -> bool;
+
+    /// Adds to `dots` the totals that a reset has recorded as removed, together with their start records.
+    fn collect_removed(&self, dots: &mut Context<W>);
 }
 
 #[doc(hidden)]
@@ -54,6 +57,15 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
         let mut is_removed = false;
         self.each_count(&mut |counts| is_removed = is_removed || counts.has_removed(total));
         is_removed
+    }
+
+    /// Discards the totals that a reset has recorded as removed. This changes no value.
+    pub(crate) fn drop_removed_totals(&mut self) {
+        let mut removed = Context::new();
+        self.each_count(&mut |counts| counts.collect_removed(&mut removed));
+        if !removed.is_empty() {
+            self.join(&Context::new(), &Self::default(), &removed);
+        }
     }
 
     /// Deletes expired content. Unlike a reset, this also discards ledgers and the earlier records of departed writers.

@@ -246,6 +246,16 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         self.prune(|_| false);
     }
 
+    /// Discards the totals of counters and sketches that a reset has recorded as removed.
+    ///
+    /// A merge keeps such a total if the reset's state has already forgotten that it covers the total's write. Only the
+    /// reset's record then hides the total, which would count again once that record is garbage-collected.
+    #[doc(hidden)]
+    #[cfg(feature = "values")]
+    pub fn drop_removed_totals(&mut self) {
+        self.content.drop_removed_totals();
+    }
+
     /// Removes what remains of a write locally, because another replica has seen the write and retains none of it.
     fn lose(&mut self, dot: Dot<W>) {
         let mut gone = Context::new();

@@ -1,5 +1,7 @@
 //! Deleting a counter frees its space, and the deleted count is never resurrected.
 
+use gossip_core::wire::{section_sizes, tag};
+
 use super::*;
 
 fn deleted_counters(cluster: &Cluster) -> Vec<usize> {
@@ -192,4 +194,62 @@ fn a_record_stays_while_a_witness_lacks_the_deletion() {
     cluster.add(1, 1, LASTING);
     cluster.heal();
     assert_eq!(cluster.counts(), [1; 2]);
+}
+
+/// Node 1 counts, and stays away until the others have forgotten it. They delete the key, write it and delete it again.
+/// Their state then still records the total of node 1, but no longer covers its writes.
+fn with_forgotten_total(count: fn(&mut Cluster, u64)) -> Cluster {
+    let mut config = config();
+    config.membership.forget_after = Duration::from_secs(60);
+    let mut cluster = Cluster::joined(3, &config);
+    cluster.tick = Duration::from_millis(10);
+    count(&mut cluster, 1);
+    cluster.run(1);
+
+    cluster.cut = |a, b| a == 1 || b == 1;
+    cluster.delete(2, "count");
+    cluster.run(120);
+    count(&mut cluster, 2);
+    cluster.delete(2, "count");
+    cluster.run(1);
+    cluster
+}
+
+fn count_with_ttl(cluster: &mut Cluster, at: u64) {
+    cluster.add(at, 1000, ttl(86_400));
+}
+
+fn count_in_map(cluster: &mut Cluster, at: u64) {
+    let written = cluster.kv(at).update_with(SHARED, b"count", &ttl(86_400), |content, pen| {
+        content.map().update(pen, Blob::from(&b"field"[..]), |it, pen| it.counter().add(pen, 1000));
+    });
+    written.unwrap();
+}
+
+#[test]
+fn a_deleted_count_does_not_return_if_its_record_is_purged_before_the_keys_are_compared() {
+    for count in [count_with_ttl, count_in_map] {
+        let mut cluster = with_forgotten_total(count);
+        cluster.diverted = |_, _, _, packet| section_sizes(packet).any(|(kind, _)| kind == tag::KV_QUESTION);
+        cluster.cut = |_, _| false;
+        cluster.join(1, 2);
+        cluster.until(30, "node 1 has the deletion", |cluster| !cluster.has(1, "count"));
+        cluster.until(120, "the record is purged", |cluster| deleted_counters(cluster)[1] == 0);
+        cluster.run(2);
+        assert!(!cluster.has(1, "count"));
+
+        // The writer starts from zero, instead of continuing its deleted total.
+        cluster.add(1, 1, LASTING);
+        cluster.diverted = |_, _, _, _| false;
+        cluster.heal();
+        assert_eq!(cluster.counts(), [1; 3]);
+    }
+}
+
+#[test]
+fn a_returning_writer_keeps_what_it_has_added_after_the_recorded_total() {
+    let mut cluster = with_forgotten_total(count_with_ttl);
+    cluster.add(1, 1, LASTING);
+    cluster.heal();
+    assert_eq!(cluster.counts(), [1; 3]);
 }
