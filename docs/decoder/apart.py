@@ -180,8 +180,8 @@ def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
             yield f"average_{'ask' if tag == 57 else 'answer'} {head}"
             yield from rest
         case 59:
-            r.rest()
-            yield "kv_joining"
+            flags = r.rest()
+            yield "kv_joining waiting" if flags and flags[0] & 1 else "kv_joining"
         case 60:
             r.rest()
             yield "kv_doubting"

@@ -50,7 +50,10 @@ pub(super) fn of<P: Peer + Display>(tag: u8, body: &[u8], names: Names<'_>) -> V
                 "flow_report token={token} received={received} unread={unread} dropped={dropped} wanted={wanted:?}"
             )]
         }),
-        tag::KV_JOINING => Some(vec!["kv_joining".into()]),
+        tag::KV_JOINING => {
+            let is_waiting = body.first().is_some_and(|flags| flags & 1 != 0);
+            Some(vec![if is_waiting { "kv_joining waiting" } else { "kv_joining" }.into()])
+        }
         tag::KV_DOUBTING => Some(vec!["kv_doubting".into()]),
         tag::KV_ABSENT => Some(vec!["kv_absent".into()]),
         tag::KV_INQUIRY => Inquiry::read(body).ok().map(inquiry),
