@@ -80,7 +80,57 @@ async fn shutdown_warns_only_if_data_may_be_lost() {
     unresolved.handle().publish(b"topic", b"one").unwrap();
     let started = Instant::now();
     assert!(shutdown_warnings(unresolved).await.contains("0 write(s) and 1 message(s)"));
-    assert!(started.elapsed() <= Config::lan().membership.leave_timeout);
+    assert!(started.elapsed() <= 10 * SECOND + Config::lan().membership.leave_timeout);
+}
+
+#[tokio::test(start_paused = true)]
+async fn shutdown_outlasts_an_outage_and_rejects_new_data_meanwhile() {
+    // During the longer outage, the nodes declare each other down.
+    for outage in [4 * SECOND, 7 * SECOND] {
+        let net = Network::new(1);
+        let a = start(&net, "a").await;
+        let mut orders = a.handle().topic(b"orders").unwrap();
+        let b = join(&net, "b", "a").await;
+        let handle = b.handle().clone();
+        net.partition(&["b"]);
+        write(&b, b"key");
+        handle.publish(b"orders", &[7; 20_000]).unwrap();
+
+        let client = async {
+            sleep(outage).await;
+            assert!(handle.set(Scope::Shared, b"late", b"value").is_err());
+            assert!(handle.publish(b"orders", b"late").is_err());
+            net.heal();
+        };
+        let (warnings, ()) = tokio::join!(shutdown_warnings(b), client);
+        assert_eq!(warnings, "", "{outage:?}");
+        assert!(has(&a, b"key"));
+        assert!(matches!(orders.try_recv(), Some(Ok(_))));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn shutdown_without_unconfirmed_data_does_not_wait_out_a_partition() {
+    let net = Network::new(1);
+    let a = start(&net, "a").await;
+    let isolated = join(&net, "isolated", "a").await;
+    write(&isolated, b"key");
+    isolated.handle().flush(SECOND).await.unwrap();
+
+    net.partition(&["isolated"]);
+    let peer = a.handle().inspect(|node, _| node.identity().id);
+    let _pending = isolated.handle().send_to(peer, 5, b"direct").unwrap();
+    timeout(4 * SECOND, isolated.shutdown()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn shutdown_does_not_wait_for_peers_that_have_left() {
+    let net = Network::new(1);
+    let first = start(&net, "first").await;
+    let last = join(&net, "last", "first").await;
+    first.shutdown().await;
+    write(&last, b"key");
+    timeout(SECOND / 2, last.shutdown()).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

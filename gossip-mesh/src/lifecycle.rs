@@ -60,6 +60,9 @@ impl<P: Address> Mesh<P> {
     /// finishes running tasks and requests, hands off its tasks, committee seat, writes and messages, announces its
     /// departure, and flushes its final writes.
     ///
+    /// Once no task or request is running, writes and published messages fail with [`ErrorKind::Stopped`]. While any
+    /// earlier ones are unconfirmed, the member retries for up to 10 s.
+    ///
     /// Draining takes at most 20 s, or the [drain time](crate::Builder::drain_time) plus 15 s if that is longer, not
     /// counting `membership.leave_timeout` and disk I/O. Shutdown continues if this future is dropped. If nothing drives
     /// the member's runtime or swarm any more, the call returns after that time without a hand-off.

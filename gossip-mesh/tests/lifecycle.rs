@@ -140,7 +140,7 @@ fn partitioned_member_reports_what_it_could_not_hand_off() {
         a.map::<u32>("").set("lost", 1).await?;
         a.topic("news").publish("short").await?;
         a.topic("news").publish(vec![1; 100_000]).await?;
-        assert_eq!(timeout(6 * S, a.drain()).await?, [UnfinishedWork::Writes(1), UnfinishedWork::Messages(2)]);
+        assert_eq!(timeout(14 * S, a.drain()).await?, [UnfinishedWork::Writes(1), UnfinishedWork::Messages(2)]);
         Ok(())
     });
 }

@@ -3,6 +3,7 @@
 mod agreed;
 mod cold_starts;
 mod committee;
+mod draining;
 mod errors;
 mod habits;
 mod history;

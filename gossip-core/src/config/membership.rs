@@ -49,7 +49,8 @@ pub struct MembershipConfig {
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub join_timeout: Duration,
     /// Maximum duration of a graceful leave. Half of it is for handing off this node's writes to another member, and
-    /// half for announcing the departure. Default 3 s.
+    /// half for announcing the departure. The adapters and the agent wait up to 10 s longer while writes or messages
+    /// are unconfirmed. Default 3 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub leave_timeout: Duration,
     /// How long members that are down or have left stay in the table, so that stale updates cannot revive them. Default

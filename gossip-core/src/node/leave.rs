@@ -19,12 +19,18 @@ impl<P: Peer> Node<P> {
         }
         #[cfg(feature = "kv")]
         {
+            // A drain must not reject these last writes.
+            self.membership.is_draining = false;
             self.kv_mut(now).delete_ephemeral_keys();
             self.kv.leave();
         }
         #[cfg(any(feature = "broadcast", feature = "kv"))]
         self.hand_over(now);
-        self.membership.leave(&self.shared.cx(now));
+        #[cfg(any(feature = "broadcast", feature = "kv"))]
+        let drain_deadline = self.drain_deadline();
+        #[cfg(not(any(feature = "broadcast", feature = "kv")))]
+        let drain_deadline = now;
+        self.membership.leave(&self.shared.cx(now), drain_deadline);
         self.say_goodbye_if_done(now);
     }
 
@@ -37,7 +43,7 @@ impl<P: Peer> Node<P> {
         }
         #[cfg(feature = "direct")]
         if self.directs().pending() > 0 {
-            return;
+            return self.membership.limit_hand_over(&self.shared.cx(now));
         }
         self.membership.end_hand_over(&mut self.shared.cx(now));
     }

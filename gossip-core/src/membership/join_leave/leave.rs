@@ -54,6 +54,11 @@ pub(in crate::membership) struct GoodbyePing {
     pub(in crate::membership) send_at: Instant,
 }
 
+/// Half of `membership.leave_timeout` is for the handoff, and half for the announcement.
+fn hand_over_deadline<P>(cx: &Cx<'_, P>) -> Instant {
+    cx.now + cx.config.membership.leave_timeout / 2
+}
+
 impl<P: Peer> Membership<P> {
     /// Whether this node acts as a full member, which probes, responds and accepts joins.
     pub(in crate::membership) fn is_running(&self) -> bool {
@@ -63,6 +68,12 @@ impl<P: Peer> Membership<P> {
     /// Whether the node still accepts commands from the application.
     pub(crate) fn accepts_commands(&self) -> bool {
         self.phase == Phase::Running
+    }
+
+    /// Whether the node still accepts writes and broadcast messages.
+    #[cfg(any(feature = "broadcast", feature = "kv"))]
+    pub(crate) fn accepts_data(&self) -> bool {
+        self.accepts_commands() && !self.is_draining
     }
 
     pub(crate) fn is_handing_over(&self) -> bool {
@@ -96,11 +107,17 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Starts a graceful leave. [`Event::Left`] is emitted once the announcement has been gossiped and acknowledged, or
-    /// after `membership.leave_timeout`.
-    pub(crate) fn leave(&mut self, cx: &Cx<'_, P>) {
-        // Half of the timeout is for the handoff, and half for the announcement.
-        let until = cx.now + cx.config.membership.leave_timeout / 2;
-        self.phase = Phase::HandingOver { until, next: cx.now };
+    /// after `membership.leave_timeout`. A later `drain_deadline` extends the handoff.
+    pub(crate) fn leave(&mut self, cx: &Cx<'_, P>, drain_deadline: Instant) {
+        self.phase = Phase::HandingOver { until: hand_over_deadline(cx).max(drain_deadline), next: cx.now };
+    }
+
+    /// Takes back the extra time of a drain that has ended.
+    #[cfg(feature = "direct")]
+    pub(crate) fn limit_hand_over(&mut self, cx: &Cx<'_, P>) {
+        if let Phase::HandingOver { until, .. } = &mut self.phase {
+            *until = hand_over_deadline(cx).min(*until);
+        }
     }
 
     /// Ends the handoff early, and starts announcing the departure.
