@@ -12,6 +12,7 @@ mod autoscaler;
 mod clocks_restart_at_zero;
 mod counters_and_sets;
 mod counts;
+mod drains;
 mod estimates_of_paths_do_not_slow_down;
 mod every_member_is_reached;
 mod every_row_keeps_its_floor;

@@ -55,7 +55,10 @@ pub(crate) enum Operation {
     /// New members join.
     Start { count: usize, has_disk: bool },
     /// Members make their last calls and shut down gracefully. Without `down`, they do not restart.
-    Stop { who: Who, spread: Duration, calls: usize, down: Option<Duration> },
+    ///
+    /// With `client`, a client writes and publishes at that interval until the process ends, and none of the member's
+    /// data may be lost.
+    Stop { who: Who, spread: Duration, calls: usize, down: Option<Duration>, client: Option<Duration> },
     /// New members without disks make their calls when they are ready, and stop `lasts` later.
     Script { count: usize, calls: usize, lasts: Duration },
     /// All lasting members are replaced, one after the other.
@@ -107,6 +110,7 @@ pub(super) fn read_operation(key: &str, section: &mut Section<'_>, nodes: usize)
             spread: read_time(section, "spread")?.unwrap_or_default(),
             calls: read_count(section, "calls", 0)?.unwrap_or(0),
             down: read_time(section, "down")?,
+            client: section.optional("client").map(|field| field.positive()).transpose()?,
         },
         "script" => Operation::Script {
             count: read_count(section, "count", 1)?.unwrap_or(1),

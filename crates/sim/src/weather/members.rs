@@ -2,6 +2,7 @@
 
 use super::Bound;
 use super::conditions::{Conditions, Event};
+use super::drains::{self, draw_drain};
 use super::draw::{Dice, millis};
 use crate::engine::{PARTS, PAUSE, PROBE, REACHED, RECOVERY_TIMEOUT};
 use crate::random::{Random, Stream};
@@ -17,10 +18,13 @@ pub(super) const FOUNDING: u64 = 3;
 ///
 /// Two seeds in five generate the faults of a long-running cluster: absences, wrong wall clocks, slow disks and stale
 /// backups. Of the others, even seeds generate late starts, graceful shutdowns, scripts and rollouts, with fewer
-/// faults.
+/// faults. A few seeds generate the run of [`draw_drain`] instead.
 pub fn draw_members(seed: u64) -> Conditions {
     if let Some(drawn) = thin::draw(seed, Mode::Members) {
         return drawn;
+    }
+    if drains::is_due(seed) {
+        return draw_drain(seed);
     }
     let mut dice = Dice(Random::new(seed, Stream::Weather));
     let nodes = dice.one_of(&[3, 3, 3, 4, 4, 5, 5, 5, 6, 7, 9]);

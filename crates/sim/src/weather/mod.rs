@@ -6,6 +6,7 @@
 //! both.
 
 mod conditions;
+mod drains;
 mod draw;
 mod judge;
 mod lasting;
@@ -22,6 +23,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use conditions::Conditions;
+pub use drains::draw_drain;
 pub use draw::draw;
 pub use judge::{Bound, judge};
 pub use lasting::{draw_lasting, draw_lasting_members};

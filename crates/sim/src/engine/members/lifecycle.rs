@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_member::{Services, UnfinishedWork};
 
-use super::{Harm, Reached, next_output};
+use super::{Alarm, Harm, Reached, next_output};
 use crate::engine::World;
 use crate::engine::stage::Step;
 use crate::engine::workloads::Check;
@@ -27,12 +27,15 @@ pub(in crate::engine) enum Phase {
 
 /// A member's kind and lifecycle state.
 #[derive(Clone, Copy, Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(in crate::engine) struct Presence {
     pub(in crate::engine) phase: Phase,
     pub(in crate::engine) has_disk: bool,
     pub(in crate::engine) is_script: bool,
     /// Whether it will never start again.
     pub(in crate::engine) is_gone: bool,
+    /// Whether its last orderly stop must hand off all writes and messages, whatever it reports.
+    pub(in crate::engine) must_hand_off: bool,
     /// The report of its last orderly stop.
     pub(in crate::engine) reported: Reported,
 }
@@ -64,6 +67,8 @@ pub(in crate::engine) struct StopPlan {
     pub(super) calls: usize,
     /// Time until the next start, if there is one.
     pub(super) down: Option<Duration>,
+    /// The interval at which a client writes and publishes during the stop.
+    pub(super) client: Option<Duration>,
     pub(super) renews_address: bool,
 }
 
@@ -93,6 +98,17 @@ impl World<'_> {
         Ok(())
     }
 
+    /// Writes and publishes at a stopping member. The client goes on after a refusal, until the process ends.
+    pub(super) fn run_client(&mut self, node: usize, interval: Duration) -> Check {
+        self.cx().after(interval, node, Alarm::Client(interval));
+        for kind in [Kind::Write, Kind::Message] {
+            let Some(work) = self.spec.works().find(|work| work.kind == kind) else { continue };
+            let is_accepted = self.work(node, work)?;
+            self.members.facts.count(if is_accepted { Reached::AcceptedInStop } else { Reached::RefusedInStop });
+        }
+        Ok(())
+    }
+
     pub(super) fn begin_stop(&mut self, node: usize, plan: StopPlan) -> Check {
         if !self.hosts[node].is_live() {
             return Ok(());
@@ -101,6 +117,9 @@ impl World<'_> {
         self.hosts[node].set_leaving();
         self.members.machines[node].doom = None;
         self.members.machines[node].stop = plan;
+        if let Some(interval) = plan.client {
+            self.cx().after(Duration::ZERO, node, Alarm::Client(interval));
+        }
 
         let is_last = self.cx().live().is_empty();
         let facts = &mut self.members.facts;
@@ -110,6 +129,7 @@ impl World<'_> {
         facts.count_if(facts.presence[node].phase == Phase::Joining, Reached::StopWhileJoining);
         facts.presence[node].phase = Phase::Stopping;
         facts.presence[node].is_gone = plan.down.is_none();
+        facts.presence[node].must_hand_off = plan.client.is_some();
         facts.operated = Some(self.stage.now);
 
         self.each(|_, workload, cx| {

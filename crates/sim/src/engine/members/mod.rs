@@ -55,6 +55,8 @@ pub(super) enum Alarm {
         lasts: Duration,
     },
     Stop(StopPlan),
+    /// The client of a stopping member writes and publishes, and repeats that after this interval.
+    Client(Duration),
 }
 
 /// The state of a run with whole members.
@@ -263,6 +265,7 @@ impl World<'_> {
             }
             Alarm::Stop(_) if self.must_stay(node) => self.cx().after(POSTPONED, node, alarm),
             Alarm::Stop(plan) => self.begin_stop(node, plan)?,
+            Alarm::Client(interval) => self.run_client(node, interval)?,
             Alarm::Workload(of, number) => self.each(|kind, workload, cx| {
                 if kind == of {
                     workload.alarm(cx, node, number);

@@ -55,11 +55,12 @@ impl World<'_> {
                     self.open(node, State::Kept)?;
                 }
             }
-            Operation::Stop { ref who, spread, calls, down } => {
+            Operation::Stop { ref who, spread, calls, down, client } => {
                 self.members.facts.has_plain_stops = true;
                 for node in self.draw(event, who) {
                     let delay = self.randoms[event].between(Duration::ZERO, spread);
-                    self.cx().after(delay, node, Alarm::Stop(StopPlan { event, calls, down, renews_address: false }));
+                    let plan = StopPlan { event, calls, down, client, renews_address: false };
+                    self.cx().after(delay, node, Alarm::Stop(plan));
                 }
             }
             Operation::Script { count, calls, lasts } => {
@@ -142,7 +143,8 @@ impl World<'_> {
             (0..self.members.operator.next_node).filter(|node| !presence[*node].is_script && !presence[*node].is_gone);
         let healthy = lasting.filter(|node| self.members.facts.is_healthy(*node));
         let order = self.randoms[event].choose(healthy.collect(), usize::MAX);
-        let plan = StopPlan { event, calls: 0, down: Some(down), renews_address: renews == Renewal::Address };
+        let renews_address = renews == Renewal::Address;
+        let plan = StopPlan { event, down: Some(down), renews_address, ..StopPlan::default() };
 
         let mut steps = order.iter().copied().map(RolloutStep::Await).collect::<Vec<_>>();
         for node in order {

@@ -38,6 +38,8 @@ situations! {
     KeyAtReady = "key_checked_at_ready",
     KeyAtStop = "key_at_stop",
     MessageAtStop = "message_at_stop",
+    AcceptedInStop = "call_accepted_during_stop",
+    RefusedInStop = "call_refused_during_stop",
     TaskAtStop = "task_at_stop",
     LockInRollout = "lock_in_rollout",
     OwedKeys = "owed_keys",

@@ -302,7 +302,7 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
         let key_lines = cx.with(node, |_, core, _| core.keyring().map(|keyring| keyring.ids().count())).flatten();
         let is_current = |problem: &gossip_member::Problem| match problem.kind {
             Problem::SlowPaths | Problem::Limit => false,
-            Problem::MembersDown | Problem::Partition => !has_missed_goodbyes,
+            Problem::MembersDown | Problem::Partition | Problem::Isolated => !has_missed_goodbyes,
             Problem::Coverage => is_quiet,
             // The last few tasks of a worker may be those that the workload makes fail.
             Problem::WorkerFailing => false,

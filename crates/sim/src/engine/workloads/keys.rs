@@ -260,7 +260,7 @@ impl Workload for Keys {
         // A member that has restarted meanwhile is not a handoff target until the two have met.
         let mut staying = cx.ready();
         staying.retain(|other| cx.status(node, *other).is_some_and(Status::is_live));
-        if presence.forgets() && (presence.reported.keys || staying.is_empty()) {
+        if presence.forgets() && !presence.must_hand_off && (presence.reported.keys || staying.is_empty()) {
             self.handed_over.retain(|key, value| staying.iter().any(|other| read(cx, *other, *key) == *value));
         }
     }

@@ -21,6 +21,8 @@ pub(super) struct Messages {
     bytes: usize,
     /// By member and life, after an orderly stop: whether it has reported messages.
     stops: BTreeMap<(usize, usize), bool>,
+    /// The members, with their lives, whose stop had to hand off all messages.
+    lossless_stops: BTreeSet<(usize, usize)>,
     /// By receiver and sender, each with its life: the number of the last ordered message that was delivered.
     last_ordered: BTreeMap<[(usize, usize); 2], u64>,
     /// By member: its last start.
@@ -115,17 +117,24 @@ impl Workload for Messages {
     }
 
     fn stopped(&mut self, cx: &mut Cx<'_>, node: usize) {
-        self.stops.insert((node, cx.life(node)), cx.facts.presence[node].reported.messages);
+        let me = (node, cx.life(node));
+        let presence = cx.facts.presence[node];
+        self.stops.insert(me, presence.reported.messages);
+        self.lossless_stops.extend(presence.must_hand_off.then_some(me));
     }
 
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
         let config = &cx.spec.config.broadcast;
         self.sent.iter().find_map(|(id, sent)| {
+            let (sender, life) = sent.sender;
+            if sent.delivered.is_empty() && self.lossless_stops.contains(&sent.sender) {
+                return Some(format!("nobody has message {} from n{sender}, sent at {:?}", id.sequence, sent.at));
+            }
+
             let (node, _) = sent.due.iter().find(|(node, life)| cx.runs(*node, *life))?;
             // A member that was cut off never hears of messages that have left every history meanwhile.
             let is_kept = sent.at + config.history > Instant::ZERO + cx.spec.calm()
                 && self.bytes - sent.offset < config.history_bytes / 2;
-            let (sender, life) = sent.sender;
             let is_quiet = cx.is_quiet(sent.at, true);
             let is_promised = match self.stops.get(&sent.sender) {
                 Some(is_reported) => !is_reported && is_quiet,
