@@ -33,6 +33,7 @@ struct Request {
     mcp: Option<[&'static str; 2]>,
 }
 
+#[expect(clippy::disallowed_methods, reason = "the rule is for the agent, and this is a library user")]
 const REQUESTS: &[Request] = &[
     Request {
         name: "set",
