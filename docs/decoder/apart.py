@@ -180,8 +180,8 @@ def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
             yield f"average_{'ask' if tag == 57 else 'answer'} {head}"
             yield from rest
         case 59:
-            flags = r.rest()
-            yield "kv_joining waiting" if flags and flags[0] & 1 else "kv_joining"
+            state = r.rest()
+            yield "kv_joining waiting" if state and state[0] & 1 else "kv_joining"
         case 60:
             r.rest()
             yield "kv_doubting"
