@@ -65,8 +65,14 @@ fn check_and_count(name: &str, hazards: Hazards) {
     }
 
     let count = |limits: &[Limit]| limits.iter().filter_map(|limit| exemptions.get(limit)).sum::<usize>() as u64;
-    let other_returns =
-        [Limit::CarryOver, Limit::MissedTtl, Limit::ExpiredRecord, Limit::ReclaimedDeletion, Limit::DepartedWriter];
+    let other_returns = [
+        Limit::CarryOver,
+        Limit::MissedTtl,
+        Limit::ExpiredRecord,
+        Limit::ReclaimedDeletion,
+        Limit::DepartedWriter,
+        Limit::TtlBesidePurge,
+    ];
     let losses = [Limit::CutOffWriter, Limit::AdditionBesideDeletion, Limit::ForgottenRenewal];
     crate::counts::check(&[
         (&format!("keys.{name}.stale_copies"), count(&[Limit::StaleCopy])),
@@ -82,11 +88,27 @@ fn all_hazards_together_leave_the_right_values() {
     check_and_count("all", Hazards::ALL);
 }
 
-#[test]
-fn ttls_alone_leave_the_right_values() {
+fn only_ttls() -> Hazards {
     let mut hazards = Hazards::NONE;
     hazards.ttls = true;
-    check_and_count("ttls", hazards);
+    hazards
+}
+
+#[test]
+fn ttls_alone_leave_the_right_values() {
+    check_and_count("ttls", only_ttls());
+}
+
+#[test]
+fn a_longer_ttl_that_survives_a_concurrent_purge_is_counted() {
+    let exemptions = check(9_200_221..=9_200_221, only_ttls());
+    assert_eq!(exemptions.get(&Limit::TtlBesidePurge), Some(&1));
+}
+
+#[test]
+fn an_addition_that_expires_on_a_third_member_after_a_concurrent_deletion_is_counted() {
+    let exemptions = check(9_200_680..=9_200_680, only_ttls());
+    assert_eq!(exemptions.get(&Limit::AdditionBesideDeletion), Some(&1));
 }
 
 #[test]

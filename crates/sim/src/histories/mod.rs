@@ -13,6 +13,7 @@ mod cluster;
 mod contact;
 mod ending;
 mod log;
+mod purges;
 mod report;
 mod resumptions;
 mod retention;
