@@ -39,7 +39,7 @@ fn every_line_is_a_sample_with_help_and_type_by_the_conventions() {
         assert!(name.starts_with("gossip_"), "{name}");
         let kind = kinds.get(name).unwrap_or_else(|| panic!("{name} has no type"));
         assert_eq!(*kind == "counter", name.ends_with("_total"), "{name} is a {kind}");
-        for (label, _) in sample.labels.iter() {
+        for label in sample.labels.keys() {
             assert!(["reason", "result", "status", "version"].contains(&label.as_str()), "{name} has {label}");
         }
     }

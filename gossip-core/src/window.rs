@@ -17,7 +17,7 @@ pub(crate) struct Window {
     /// The window size. Inserting a number beyond the window slides it forward and abandons the oldest gaps.
     pub(crate) span: u64,
     /// Bit i is set if `floor + 1 + i` was seen. The bitmap is only as long as necessary.
-    bits: SmallVec<[u64; 2]>,
+    bits: SmallVec<u64, 2>,
 }
 
 impl Window {

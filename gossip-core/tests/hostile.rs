@@ -352,8 +352,8 @@ fn flood(w: &mut Writer<'_>, writer: Identity, bytes: &[u8], random: &mut Random
             2 => State::Full(bytes),
             _ => State::Value { stamp: random.number(), value: bytes },
         };
-        let expires = (random.number() % 4 == 0).then(|| random.number() % 10_000);
-        Entry { writer, counter, own: random.number() % 2 == 0, expires, key, state }
+        let expires = random.number().is_multiple_of(4).then(|| random.number() % 10_000);
+        Entry { writer, counter, own: random.number().is_multiple_of(2), expires, key, state }
     };
     let first = 1 + u64::from(bytes[0]);
     section(w, tag::KV_ENTRIES, |w| (0..4).try_for_each(|at| w.item(&entry(first + 2 * at))));

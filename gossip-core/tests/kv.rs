@@ -426,7 +426,7 @@ fn a_node_that_joins_is_told_everything_once() {
         config.transport.stream = stream;
         let mut cluster = loaded(&config, keys);
         (cluster.bytes, cluster.frames) = Default::default();
-        cluster.start(5, 1, config.clone());
+        cluster.start(5, 1, config);
         let now = cluster.now;
         cluster.node(5).join(now, 1).unwrap();
         settle(&mut cluster, keys);

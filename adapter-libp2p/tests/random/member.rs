@@ -1,5 +1,7 @@
 //! A member in a swarm with the settings of a plan, and an outsider that only holds a connection.
 
+#![expect(unreachable_code, reason = "`NetworkBehaviour` derives a conversion from the limits' `Infallible` event")]
+
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

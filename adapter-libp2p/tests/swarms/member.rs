@@ -1,5 +1,7 @@
 //! A member whose swarm is driven by a task that records its events.
 
+#![expect(unreachable_code, reason = "`NetworkBehaviour` derives a conversion from the limits' `Infallible` event")]
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;

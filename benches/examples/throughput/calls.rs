@@ -39,7 +39,7 @@ impl Socket {
 
     /// Receives into `batch` and returns the number of filled buffers, 0 if no datagram was waiting.
     pub(crate) fn receive(&self, batch: &mut Batch) -> io::Result<usize> {
-        let mut buffers = batch.bytes.chunks_exact_mut(BUFFER_LEN);
+        let mut buffers = batch.bytes.chunks_mut(BUFFER_LEN);
         let mut buffers: [IoSliceMut<'_>; BATCH_SIZE] =
             std::array::from_fn(|_| IoSliceMut::new(buffers.next().unwrap_or_default()));
         match self.state.recv((&self.io).into(), &mut buffers, &mut batch.metas) {
@@ -81,7 +81,7 @@ impl Batch {
 
     /// Iterates over the datagrams of the last call, which filled `received` buffers, with their senders.
     pub(crate) fn datagrams(&self, received: usize) -> impl Iterator<Item = (SocketAddr, &[u8])> {
-        let filled = self.metas[..received].iter().zip(self.bytes.chunks_exact(BUFFER_LEN));
+        let filled = self.metas[..received].iter().zip(self.bytes.as_chunks::<BUFFER_LEN>().0);
         filled.flat_map(|(meta, buffer)| buffer[..meta.len].chunks(meta.stride.max(1)).map(|bytes| (meta.addr, bytes)))
     }
 }

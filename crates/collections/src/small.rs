@@ -6,41 +6,22 @@ use core::{fmt, slice};
 
 use crate::short;
 
-/// An array type. Only the type of its elements matters here.
-pub trait Array {
-    /// The type of the elements.
-    type Item;
-}
+/// A vector. `N` has no effect: unlike `smallvec`, this one always allocates.
+pub struct SmallVec<T, const N: usize>(Vec<T>);
 
-impl<T, const N: usize> Array for [T; N] {
-    type Item = T;
-}
-
-/// A vector. The length of `A` has no effect: unlike `smallvec`, this one always allocates.
-pub struct SmallVec<A: Array>(Vec<A::Item>);
-
-impl<A: Array> SmallVec<A> {
+impl<T, const N: usize> SmallVec<T, N> {
     /// Creates an empty vector.
     pub const fn new() -> Self {
         Self(Vec::new())
     }
 
-    /// Creates a vector with these elements.
-    #[inline(never)]
-    pub fn from_slice(elements: &[A::Item]) -> Self
-    where
-        A::Item: Clone,
-    {
-        Self(elements.to_vec())
-    }
-
     /// Returns all elements as a slice.
-    pub fn as_slice(&self) -> &[A::Item] {
+    pub fn as_slice(&self) -> &[T] {
         &self.0
     }
 
     /// Converts into a `Vec`.
-    pub fn into_vec(self) -> Vec<A::Item> {
+    pub fn into_vec(self) -> Vec<T> {
         self.0
     }
 
@@ -56,12 +37,12 @@ impl<A: Array> SmallVec<A> {
 
     /// Adds an element at the end.
     #[inline(never)]
-    pub fn push(&mut self, element: A::Item) {
+    pub fn push(&mut self, element: T) {
         self.0.push(element);
     }
 
     /// Removes and returns the last element.
-    pub fn pop(&mut self) -> Option<A::Item> {
+    pub fn pop(&mut self) -> Option<T> {
         self.0.pop()
     }
 
@@ -70,7 +51,7 @@ impl<A: Array> SmallVec<A> {
     /// # Panics
     /// If the position is beyond the end.
     #[inline(never)]
-    pub fn insert(&mut self, at: usize, element: A::Item) {
+    pub fn insert(&mut self, at: usize, element: T) {
         self.0.insert(at, element);
     }
 
@@ -79,7 +60,7 @@ impl<A: Array> SmallVec<A> {
     /// # Panics
     /// If there is no element at this position.
     #[inline(never)]
-    pub fn remove(&mut self, at: usize) -> A::Item {
+    pub fn remove(&mut self, at: usize) -> T {
         short::remove(&mut self.0, at)
     }
 
@@ -87,7 +68,7 @@ impl<A: Array> SmallVec<A> {
     ///
     /// # Panics
     /// If there is no element at this position.
-    pub fn swap_remove(&mut self, at: usize) -> A::Item {
+    pub fn swap_remove(&mut self, at: usize) -> T {
         self.0.swap_remove(at)
     }
 
@@ -106,117 +87,128 @@ impl<A: Array> SmallVec<A> {
     /// # Panics
     /// If the range exceeds the length.
     #[inline(never)]
-    pub fn drain(&mut self, range: impl RangeBounds<usize>) -> vec::Drain<'_, A::Item> {
+    pub fn drain(&mut self, range: impl RangeBounds<usize>) -> vec::Drain<'_, T> {
         self.0.drain(range)
     }
 
     /// Keeps the elements for which `keep` returns true.
-    pub fn retain(&mut self, keep: impl FnMut(&mut A::Item) -> bool) {
-        short::retain(&mut self.0, keep);
+    pub fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
+        short::retain(&mut self.0, |element| keep(element));
     }
 
     /// Removes consecutive duplicates.
     pub fn dedup(&mut self)
     where
-        A::Item: PartialEq,
+        T: PartialEq,
     {
         self.0.dedup();
     }
 
     /// Changes the length to `len`, and fills up with copies of `element`.
     #[inline(never)]
-    pub fn resize(&mut self, len: usize, element: A::Item)
+    pub fn resize(&mut self, len: usize, element: T)
     where
-        A::Item: Clone,
+        T: Clone,
     {
         self.0.resize(len, element);
     }
-
-    /// Adds copies of these elements at the end.
-    #[inline(never)]
-    pub fn extend_from_slice(&mut self, elements: &[A::Item])
-    where
-        A::Item: Clone,
-    {
-        self.0.extend_from_slice(elements);
-    }
 }
 
-impl<A: Array> Deref for SmallVec<A> {
-    type Target = [A::Item];
+impl<T, const N: usize> Deref for SmallVec<T, N> {
+    type Target = [T];
 
-    fn deref(&self) -> &[A::Item] {
+    fn deref(&self) -> &[T] {
         &self.0
     }
 }
 
-impl<A: Array> DerefMut for SmallVec<A> {
-    fn deref_mut(&mut self) -> &mut [A::Item] {
+impl<T, const N: usize> DerefMut for SmallVec<T, N> {
+    fn deref_mut(&mut self) -> &mut [T] {
         &mut self.0
     }
 }
 
-impl<A: Array> Default for SmallVec<A> {
+impl<T, const N: usize> Default for SmallVec<T, N> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<A: Array<Item: Clone>> Clone for SmallVec<A> {
+impl<T: Clone, const N: usize> Clone for SmallVec<T, N> {
     fn clone(&self) -> Self {
         Self(self.0.clone())
     }
 }
 
-impl<A: Array<Item: fmt::Debug>> fmt::Debug for SmallVec<A> {
+impl<T: fmt::Debug, const N: usize> fmt::Debug for SmallVec<T, N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
 }
 
-impl<A: Array<Item: PartialEq<B::Item>>, B: Array> PartialEq<SmallVec<B>> for SmallVec<A> {
-    fn eq(&self, other: &SmallVec<B>) -> bool {
+impl<T: PartialEq<U>, U, const N: usize, const M: usize> PartialEq<SmallVec<U, M>> for SmallVec<T, N> {
+    fn eq(&self, other: &SmallVec<U, M>) -> bool {
         self.0 == other.0
     }
 }
 
-impl<A: Array<Item: Eq>> Eq for SmallVec<A> {}
+impl<T: Eq, const N: usize> Eq for SmallVec<T, N> {}
 
-impl<A: Array> FromIterator<A::Item> for SmallVec<A> {
-    fn from_iter<I: IntoIterator<Item = A::Item>>(elements: I) -> Self {
+impl<T: Clone, const N: usize> From<&[T]> for SmallVec<T, N> {
+    #[inline(never)]
+    fn from(elements: &[T]) -> Self {
+        Self(elements.to_vec())
+    }
+}
+
+impl<T, const N: usize, const M: usize> From<[T; M]> for SmallVec<T, N> {
+    #[inline(never)]
+    fn from(elements: [T; M]) -> Self {
+        Self(elements.into())
+    }
+}
+
+impl<T, const N: usize> FromIterator<T> for SmallVec<T, N> {
+    fn from_iter<I: IntoIterator<Item = T>>(elements: I) -> Self {
         let mut all = Self::new();
         all.extend(elements);
         all
     }
 }
 
-impl<A: Array> Extend<A::Item> for SmallVec<A> {
-    fn extend<I: IntoIterator<Item = A::Item>>(&mut self, elements: I) {
+impl<T, const N: usize> Extend<T> for SmallVec<T, N> {
+    fn extend<I: IntoIterator<Item = T>>(&mut self, elements: I) {
         elements.into_iter().for_each(|element| self.push(element));
     }
 }
 
-impl<A: Array> IntoIterator for SmallVec<A> {
-    type Item = A::Item;
-    type IntoIter = vec::IntoIter<A::Item>;
+impl<'a, T: Copy + 'a, const N: usize> Extend<&'a T> for SmallVec<T, N> {
+    fn extend<I: IntoIterator<Item = &'a T>>(&mut self, elements: I) {
+        self.extend(elements.into_iter().copied());
+    }
+}
+
+impl<T, const N: usize> IntoIterator for SmallVec<T, N> {
+    type Item = T;
+    type IntoIter = vec::IntoIter<T>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.0.into_iter()
     }
 }
 
-impl<'a, A: Array> IntoIterator for &'a SmallVec<A> {
-    type Item = &'a A::Item;
-    type IntoIter = slice::Iter<'a, A::Item>;
+impl<'a, T, const N: usize> IntoIterator for &'a SmallVec<T, N> {
+    type Item = &'a T;
+    type IntoIter = slice::Iter<'a, T>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.0.iter()
     }
 }
 
-impl<'a, A: Array> IntoIterator for &'a mut SmallVec<A> {
-    type Item = &'a mut A::Item;
-    type IntoIter = slice::IterMut<'a, A::Item>;
+impl<'a, T, const N: usize> IntoIterator for &'a mut SmallVec<T, N> {
+    type Item = &'a mut T;
+    type IntoIter = slice::IterMut<'a, T>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.0.iter_mut()

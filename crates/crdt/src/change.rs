@@ -21,9 +21,9 @@ pub struct Change<W: Writer, T: Ord> {
     /// The last of these writes.
     head: Dot<W>,
     /// The heads of the key before these writes, ascending.
-    base: SmallVec<[Dot<W>; 1]>,
+    base: SmallVec<Dot<W>, 1>,
     /// Dots that these writes removed from the content, ascending.
-    removed: SmallVec<[Dot<W>; 1]>,
+    removed: SmallVec<Dot<W>, 1>,
     /// Content that these writes added, all by the writer of `head`.
     added: Content<W, T>,
 }
@@ -75,7 +75,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord> Change<W, T> {
 
     /// Counters of the writes that are visible in this change. A counter may occur twice.
     pub fn counters(&self) -> impl Iterator<Item = u64> {
-        let mut counters: SmallVec<[u64; 2]> = SmallVec::from_iter([self.head.counter]);
+        let mut counters: SmallVec<u64, 2> = SmallVec::from_iter([self.head.counter]);
         self.added.dots(&mut |_, counter| counters.push(counter));
         counters.into_iter()
     }
@@ -112,8 +112,8 @@ fn put_dot<W: Writer>(dot: &Dot<W>, to: &mut dyn FnMut(&[u8])) {
     dot.counter.encode(to);
 }
 
-fn read_dots<W: Writer>(from: &mut Reader<'_>) -> Result<SmallVec<[Dot<W>; 1]>, DecodeError> {
-    let mut dots: SmallVec<[Dot<W>; 1]> = SmallVec::new();
+fn read_dots<W: Writer>(from: &mut Reader<'_>) -> Result<SmallVec<Dot<W>, 1>, DecodeError> {
+    let mut dots: SmallVec<Dot<W>, 1> = SmallVec::new();
     for _ in 0..u64::decode(from)? {
         let dot = read_dot(from)?;
         if dots.last().is_some_and(|last| *last >= dot) {

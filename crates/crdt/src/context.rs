@@ -8,7 +8,7 @@ use crate::codec::{Codec, DecodeError, Reader, read_map};
 use crate::dot::{Dot, Writer};
 
 /// Ranges of seen counters, both ends included, ascending, with a gap between any two.
-type Runs = SmallVec<[(u64, u64); 1]>;
+type Runs = SmallVec<(u64, u64), 1>;
 
 /// A causal context: the ranges of counters seen of each writer. Gaps are allowed, so deltas may arrive in any order
 /// (version vectors with exceptions; "Delta State Replicated Data Types", Almeida et al., 2018, section 7.2).

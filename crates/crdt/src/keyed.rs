@@ -20,9 +20,9 @@ use crate::value::Value as _;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Keyed<W: Writer, T: Ord, E> {
     /// Ascending.
-    heads: SmallVec<[Dot<W>; 1]>,
+    heads: SmallVec<Dot<W>, 1>,
     /// Last covered counter of writers without a head, ascending by writer.
-    past: SmallVec<[(W, u64); 0]>,
+    past: SmallVec<(W, u64), 0>,
     pub(crate) content: Content<W, T>,
     /// The expiry time. Merging concurrent writes keeps the later time, or `None` if either write never expires. A
     /// concurrent delete does not affect the expiry.
@@ -101,8 +101,8 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
     }
 
     /// The heads, then the other writes that still contribute to the content.
-    pub fn dots(&self) -> SmallVec<[Dot<W>; 2]> {
-        let mut dots: SmallVec<[Dot<W>; 2]> = SmallVec::from_slice(&self.heads);
+    pub fn dots(&self) -> SmallVec<Dot<W>, 2> {
+        let mut dots: SmallVec<Dot<W>, 2> = SmallVec::from(self.heads.as_slice());
         self.content.dots(&mut |writer, counter| {
             let dot = Dot::new(*writer, counter);
             if !self.is_head(&dot) {
@@ -167,7 +167,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
     /// Drops the writes in `past` that `may_go` accepts, unless their writers contribute to the content.
     #[doc(hidden)]
     pub fn forget_past(&mut self, may_go: &dyn Fn(&Dot<W>) -> bool) {
-        let mut shown: SmallVec<[W; 2]> = SmallVec::new();
+        let mut shown: SmallVec<W, 2> = SmallVec::new();
         self.content.dots(&mut |writer, _| shown.push(*writer));
         sort(&mut shown);
         self.past
@@ -219,8 +219,8 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         self.content.join(seen, &other.content, &theirs);
         let mut before = core::mem::take(&mut self.heads);
         let is_new = |head: &&Dot<W>| !seen.contains(head) && before.binary_search(head).is_err();
-        let new: SmallVec<[Dot<W>; 1]> = other.heads.iter().filter(is_new).copied().collect();
-        let mut outlived: SmallVec<[Dot<W>; 2]> = SmallVec::new();
+        let new: SmallVec<Dot<W>, 1> = other.heads.iter().filter(is_new).copied().collect();
+        let mut outlived: SmallVec<Dot<W>, 2> = SmallVec::new();
         let is_old = |head: &&Dot<W>| seen.contains(head) && before.binary_search(head).is_err();
         outlived.extend(other.heads.iter().filter(is_old).copied());
         before.retain(|head| {

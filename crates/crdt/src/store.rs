@@ -12,7 +12,7 @@ use crate::dot::{Dot, Writer};
 
 /// The live dots and what they wrote, ascending. Usually there is one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Dots<W: Writer, T>(SmallVec<[(Dot<W>, T); 1]>);
+pub(crate) struct Dots<W: Writer, T>(SmallVec<(Dot<W>, T), 1>);
 
 impl<W: Writer, T> Default for Dots<W, T> {
     fn default() -> Self {
@@ -114,7 +114,7 @@ impl<W: Writer, T> Dots<W, T> {
         from: &mut Reader<'_>,
         read: impl Fn(&mut Reader<'_>) -> Result<T, DecodeError>,
     ) -> Result<Self, DecodeError> {
-        let mut dots = SmallVec::<[(Dot<W>, T); 1]>::new();
+        let mut dots = SmallVec::<(Dot<W>, T), 1>::new();
         for _ in 0..u64::decode(from)? {
             let dot = Dot::new(W::decode(from)?, from.counter()?);
             if dots.last().is_some_and(|(last, _)| *last >= dot) {

@@ -47,7 +47,7 @@ impl Tried for Min<u64, u64> {
 
 impl Tried for Counter<u64> {
     fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, with: u64) {
-        self.add(pen, if what % 2 == 0 { with as i64 } else { -(with as i64) });
+        self.add(pen, if what.is_multiple_of(2) { with as i64 } else { -(with as i64) });
     }
 }
 
@@ -59,25 +59,25 @@ impl Tried for Sketch<u64> {
 
 impl Tried for AddWinsSet<u64, u64> {
     fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, with: u64) {
-        if what % 2 == 0 { self.add(pen, with) } else { _ = self.remove(&with) }
+        if what.is_multiple_of(2) { self.add(pen, with) } else { _ = self.remove(&with) }
     }
 }
 
 impl Tried for RemoveWinsSet<u64, u64> {
     fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, with: u64) {
-        if what % 2 == 0 { self.add(pen, with) } else { _ = self.remove(pen, with) }
+        if what.is_multiple_of(2) { self.add(pen, with) } else { _ = self.remove(pen, with) }
     }
 }
 
 impl Tried for EnableWinsFlag<u64> {
     fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, _: u64) {
-        if what % 2 == 0 { self.enable(pen) } else { self.disable() }
+        if what.is_multiple_of(2) { self.enable(pen) } else { self.disable() }
     }
 }
 
 impl Tried for DisableWinsFlag<u64> {
     fn change(&mut self, pen: &mut DotAllocator<'_, u64>, what: u8, _: u64) {
-        if what % 2 == 0 { self.enable() } else { self.disable(pen) }
+        if what.is_multiple_of(2) { self.enable() } else { self.disable(pen) }
     }
 }
 

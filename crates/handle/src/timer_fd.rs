@@ -32,7 +32,7 @@ impl TimerFd {
         if getrlimit(Resource::Nofile).current.is_some_and(|limit| limit < in_use + MIN_SPARE_DESCRIPTORS) {
             return None;
         }
-        OPEN.fetch_update(Relaxed, Relaxed, |open| (open < MAX_OPEN).then_some(open + 1)).ok()?;
+        OPEN.try_update(Relaxed, Relaxed, |open| (open < MAX_OPEN).then_some(open + 1)).ok()?;
         Some(Self(fd))
     }
 

@@ -157,8 +157,8 @@ impl<'a> Reader<'a> {
     /// Allocates no more than the message can fill.
     pub(crate) fn tags(&mut self, count: u32) -> Result<Vec<u32>, DecodeError> {
         let len = usize::try_from(count).ok().and_then(|count| count.checked_mul(4)).ok_or(DecodeError::OutOfRange)?;
-        let tags = self.bytes(len)?.chunks_exact(4);
-        Ok(tags.map(|tag| u32::from_be_bytes([tag[0], tag[1], tag[2], tag[3]])).collect())
+        let (tags, _) = self.bytes(len)?.as_chunks();
+        Ok(tags.iter().copied().map(u32::from_be_bytes).collect())
     }
 
     pub(crate) fn bound(&mut self, before: &[u8]) -> Result<Option<Vec<u8>>, DecodeError> {

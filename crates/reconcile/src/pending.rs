@@ -235,10 +235,11 @@ impl PendingRanges {
         }
         let PendingRange { ask: Ask { range, .. }, mut tags } = asked;
         let (rank, items) = index.ranks(&range);
-        if !tags.is_empty() && items as usize > 256 + UNEVEN * tags.len() {
-            if let Some(halves) = index.halves(&range, rank, items) {
-                return halves.into_iter().for_each(|half| self.ask(half));
-            }
+        if !tags.is_empty()
+            && items as usize > 256 + UNEVEN * tags.len()
+            && let Some(halves) = index.halves(&range, rank, items)
+        {
+            return halves.into_iter().for_each(|half| self.ask(half));
         }
         tags.sort_unstable();
         found.push_back(Found::Range { range, salt, tags });

@@ -103,7 +103,7 @@ mod tests {
             let mut config = gossip_core::Config::lan();
             let all = !name.starts_with("membership/");
             (config.broadcast.enabled, config.kv.enabled) = (all, all);
-            let mut found = scenario.spec.config.clone();
+            let mut found = scenario.spec.config;
             if name.starts_with("broadcast/textbook-") {
                 assert!(found.broadcast.mode != config.broadcast.mode && !found.broadcast.repair, "{name}");
                 found.broadcast = config.broadcast.clone();

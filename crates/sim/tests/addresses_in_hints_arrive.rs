@@ -12,7 +12,7 @@ const MEMBERS: usize = 40;
 fn a_joiner_that_reaches_only_its_contact_gets_all_hints_within_4_s() {
     let mut lab = Lab::new(1);
     let start = |lab: &mut Lab<NoLayer>, member: usize| {
-        lab.start(member, 1, Config::lan(), Some(0).filter(|_| member > 0), |_| NoLayer);
+        lab.start(member, 1, Config::lan(), (member > 0).then_some(0), |_| NoLayer);
         lab.with(member, |_, node, now| node.set_hints(now, b"an address").unwrap());
     };
     (0..MEMBERS).for_each(|member| start(&mut lab, member));

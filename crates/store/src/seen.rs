@@ -122,13 +122,13 @@ fn encode(id: MessageId) -> [u8; RECORD_LEN] {
 
 /// Returns the id of each whole record of a file, or `None` for a damaged one.
 fn decode_all(bytes: &[u8]) -> Vec<Option<MessageId>> {
-    let checked = |record: &[u8]| decode(&record[..ID_LEN]).filter(|id| encode(*id) == record);
-    let records = bytes.get(MAGIC.len()..).unwrap_or_default().chunks_exact(RECORD_LEN).map(checked);
+    let checked = |record: &[u8; RECORD_LEN]| decode(&record[..ID_LEN]).filter(|id| encode(*id) == *record);
+    let records = bytes.get(MAGIC.len()..).unwrap_or_default().as_chunks().0.iter().map(checked);
     // A valid first record identifies the format even if the magic bytes are corrupt.
     if bytes.starts_with(MAGIC) || records.clone().next().flatten().is_some() {
         records.collect()
     } else {
-        bytes.chunks_exact(ID_LEN).map(decode).collect()
+        bytes.as_chunks::<ID_LEN>().0.iter().map(|id| decode(id)).collect()
     }
 }
 

@@ -102,7 +102,8 @@ pub(super) async fn force_leave(client: &Client, args: ForceLeaveArgs, json: boo
             Err(failure) if failure.code == Code::NoAgent => return Err(failure),
             Err(failure) => {
                 if let Some(earlier) = last_failure.replace(failure) {
-                    earlier.report(json);
+                    // The last failure determines the exit code.
+                    _ = earlier.report(json);
                 }
             }
         }

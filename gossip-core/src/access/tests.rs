@@ -88,7 +88,7 @@ fn talk(requester: &mut Member, responder: &mut Member) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     while let Some(request) = requests.pop() {
         all.push(request.clone());
-        receive(responder, TODAY, request.clone());
+        receive(responder, TODAY, request);
         for response in sent(responder) {
             assert!(response.len() <= 508);
             all.push(response.clone());

@@ -171,11 +171,7 @@ impl<P: Peer> Broadcast<P> {
             !self.topics.active && self.log.history.get(index).is_some_and(|message| !message.is_in_parts());
         let is_worthwhile = cx.table.live().len() >= MANY_MEMBERS && is_load_low && may_bypass_tree;
         if let Some(root) = self.tree.far_root(cx.table, &self.links).filter(|_| is_worthwhile) {
-            self.intents.push(
-                cx.stats,
-                Target::member(cx.table, root),
-                Intent::Messages(SmallVec::from_slice(&[index])),
-            );
+            self.intents.push(cx.stats, Target::member(cx.table, root), Intent::Messages(SmallVec::from([index])));
         }
     }
 
@@ -192,7 +188,7 @@ impl<P: Peer> Broadcast<P> {
         for row in cx.table.pick(cx.rng, cx.config.broadcast.fanout, is_candidate) {
             let to = Target::member(cx.table, row);
             self.log.history.count_sent_copy(index, false);
-            self.intents.push(cx.stats, to, Intent::Messages(SmallVec::from_slice(&[index])));
+            self.intents.push(cx.stats, to, Intent::Messages(SmallVec::from([index])));
         }
     }
 

@@ -166,7 +166,7 @@ impl Message {
     /// dependencies.
     pub(crate) fn order(&self) -> Option<(Option<MessageId>, impl Iterator<Item = ShortId> + use<>)> {
         let previous = self.previous?;
-        let after: SmallVec<[ShortId; 1]> = Order { previous, after: self.parts().2 }.after().collect();
+        let after: SmallVec<ShortId, 1> = Order { previous, after: self.parts().2 }.after().collect();
         let before = MessageId { sequence: self.id.sequence.saturating_sub(previous), ..self.id };
         Some(((previous > 0).then_some(before), after.into_iter()))
     }

@@ -27,7 +27,7 @@ struct Buffered {
     message: Message,
     short: ShortId,
     /// The undelivered dependencies of this message.
-    missing: SmallVec<[ShortId; 1]>,
+    missing: SmallVec<ShortId, 1>,
     due: Instant,
 }
 
@@ -70,7 +70,7 @@ impl ReorderBuffer {
     }
 
     /// Resolves a dependency, and returns the messages that it unblocks.
-    fn resolve(&mut self, short: ShortId) -> SmallVec<[MessageId; 1]> {
+    fn resolve(&mut self, short: ShortId) -> SmallVec<MessageId, 1> {
         let least = MessageId { origin: crate::identity::NodeId::from_bytes([0; 16]), generation: 0, sequence: 0 };
         let mut unblocked = SmallVec::new();
         while let Some(pair) = self.dependents.range((short, least)..).next().copied().filter(|(of, _)| *of == short) {
@@ -133,7 +133,7 @@ impl<P: Peer> Broadcast<P> {
             }
             return self.release_dependents(cx, short);
         }
-        let mut missing: SmallVec<[ShortId; 1]> = SmallVec::new();
+        let mut missing: SmallVec<ShortId, 1> = SmallVec::new();
         let is_missing = |id: &MessageId| !self.log.knows(*id) || self.is_awaited(*id);
         if let Some(previous) = previous.filter(is_missing) {
             missing.push(ShortId::of(cx.hashes.short(message.id.origin()), previous.sequence));
@@ -159,8 +159,8 @@ impl<P: Peer> Broadcast<P> {
     /// Each message refers only to its immediate predecessor, and that chain breaks at a restart or at a message
     /// without content. To preserve the order across such a break, a message always waits for earlier buffered messages
     /// from the same origin. If its predecessor's content was omitted, it also waits for earlier missing messages.
-    fn implicit_dependencies(&self, cx: &Cx<'_, P>, message: &Message) -> SmallVec<[ShortId; 1]> {
-        let mut earlier: SmallVec<[ShortId; 1]> = SmallVec::new();
+    fn implicit_dependencies(&self, cx: &Cx<'_, P>, message: &Message) -> SmallVec<ShortId, 1> {
+        let mut earlier: SmallVec<ShortId, 1> = SmallVec::new();
         earlier.extend(self.order.last_before(message.id));
 
         let previous = message.order().and_then(|(previous, _)| previous);
@@ -306,7 +306,7 @@ mod tests {
         for due in [1, 2] {
             let message =
                 Message::new(id, Class::Normal, &Content { topic: b"t", payload: b"p", ..Content::default() });
-            let missing = SmallVec::from_slice(&[ShortId(7)]);
+            let missing = SmallVec::from([ShortId(7)]);
             order.hold(Buffered { message, short: ShortId(9), missing, due: Instant::from_micros(due) });
         }
         assert_eq!((order.due.len(), order.poll_timeout()), (1, Some(Instant::from_micros(2))));

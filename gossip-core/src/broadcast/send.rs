@@ -130,7 +130,7 @@ impl<P: Peer> Broadcast<P> {
         content: OutgoingContent<'_>,
     ) -> MessageId {
         let id = self.next_id(cx);
-        let predecessors: SmallVec<[u8; 4]> =
+        let predecessors: SmallVec<u8, 4> =
             options.after.iter().filter_map(|id| self.encode_short_id(*id)).flatten().collect();
         let order = options.ordered.then(|| Order { previous: self.chain_ordered(id), after: &predecessors });
 

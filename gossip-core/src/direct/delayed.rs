@@ -27,7 +27,7 @@ pub(super) fn delay(config: &Config) -> Duration {
 pub(crate) struct AckBatch {
     /// The short name (a 4-byte hash of id and generation) of the member whose messages are being acked.
     pub(super) to: u32,
-    pub(super) answers: SmallVec<[Answer; MAX_WAITING]>,
+    pub(super) answers: SmallVec<Answer, MAX_WAITING>,
 }
 
 impl AckBatch {

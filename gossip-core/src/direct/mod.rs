@@ -210,11 +210,13 @@ impl<P: Peer> DirectState<P> {
 
     fn queue_ack(&mut self, cx: &mut Cx<'_, P>, target: Target<P>, to: u32, answer: Answer) {
         // Acks for a burst of messages share one packet.
-        if let Some((queued, Intent::Answers(AckBatch { to: same, answers }))) = self.answers.last_mut() {
-            if *same == to && queued.addr == target.addr && answers.len() < MAX_WAITING {
-                answers.push(answer);
-                return;
-            }
+        if let Some((queued, Intent::Answers(AckBatch { to: same, answers }))) = self.answers.last_mut()
+            && *same == to
+            && queued.addr == target.addr
+            && answers.len() < MAX_WAITING
+        {
+            answers.push(answer);
+            return;
         }
         self.answers.push(cx.stats, target, Intent::Answers(AckBatch::new(to, answer)));
     }

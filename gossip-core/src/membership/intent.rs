@@ -45,15 +45,15 @@ pub(crate) enum Intent {
     WhoAreYou,
     /// A dedicated gossip packet, which carries only pending updates and short notices of updates.
     Gossip,
-    Records(SmallVec<[MemberIndex; 4]>),
+    Records(SmallVec<MemberIndex, 4>),
     /// A record stating that a member known only from before this node's restart has left.
     FormerLeft(NodeId),
     Digest,
     Page(PageIntent),
-    RecordRequest(SmallVec<[u32; 4]>),
-    Notices(SmallVec<[MemberIndex; 4]>),
-    ProfileRequest(SmallVec<[MemberIndex; 4]>),
-    Profiles(SmallVec<[MemberIndex; 4]>),
+    RecordRequest(SmallVec<u32, 4>),
+    Notices(SmallVec<MemberIndex, 4>),
+    ProfileRequest(SmallVec<MemberIndex, 4>),
+    Profiles(SmallVec<MemberIndex, 4>),
 }
 
 impl Urgency for Intent {

@@ -82,7 +82,7 @@ impl Reports {
 
     /// Returns the next reports to forward, each with the member that it describes. Their total size is at most about
     /// `budget` bytes.
-    pub(super) fn pending<P: Peer>(&self, cx: &Cx<'_, P>, budget: usize) -> SmallVec<[(NodeId, Lagging); 2]> {
+    pub(super) fn pending<P: Peer>(&self, cx: &Cx<'_, P>, budget: usize) -> SmallVec<(NodeId, Lagging), 2> {
         let count = if self.pending == 0 { 0 } else { (budget / LENGTH).min(MAX_REPORTS) };
         let pending = self.of.iter().filter(|(_, report)| report.transmissions_left > 0).filter_map(|(id, report)| {
             let member = cx.hashes.short(cx.table.row(cx.table.find(*id)?).member);

@@ -52,7 +52,7 @@ impl<'a> Advert<'a> {
 
     /// Returns the short names (32-bit member identifiers) of the relays, best first.
     pub(super) fn relays(self) -> impl Iterator<Item = u32> + use<'a> {
-        self.relays.chunks_exact(4).take(RELAYS).filter_map(|name| name.try_into().ok()).map(u32::from_be_bytes)
+        self.relays.as_chunks().0.iter().take(RELAYS).copied().map(u32::from_be_bytes)
     }
 
     /// Returns the member's external address, if all its relays observe the same one.

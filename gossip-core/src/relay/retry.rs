@@ -69,7 +69,7 @@ impl<P: Peer> Relay<P> {
 
     fn retry(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
         let (now, is_behind_nat) = (cx.now, self.is_behind_nat(cx.table, row));
-        let advertised_relays: SmallVec<[MemberIndex; 4]> = self.advertised_relays(cx.table, row).collect();
+        let advertised_relays: SmallVec<MemberIndex, 4> = self.advertised_relays(cx.table, row).collect();
         let routes = self.routes_mut(cx, row);
         let (factor, longest) = if is_behind_nat { (4, MAX_RETRY_NAT) } else { (2, MAX_RETRY_BROKEN_LINK) };
         let pause = (routes.retry.pause * factor).clamp(RETRY, longest);
@@ -119,12 +119,11 @@ impl<P: Peer> Relay<P> {
         // finding a second relay.
         if self.budget.untested.debt(cx.now) <= UNTESTED_COST * UNTESTED_PER_ROUND as u32
             && self.probe_untested(cx, row, &[relay], 0)
+            && let Some(backup_search) = &mut self.budget.backup_search
         {
-            if let Some(backup_search) = &mut self.budget.backup_search {
-                backup_search.pause = gossip_collections::doubled(backup_search.pause, MAX_RETRY_NAT / 4);
-                (backup_search.at, backup_search.misses) =
-                    (cx.now + backup_search.pause, backup_search.misses.saturating_add(1));
-            }
+            backup_search.pause = gossip_collections::doubled(backup_search.pause, MAX_RETRY_NAT / 4);
+            (backup_search.at, backup_search.misses) =
+                (cx.now + backup_search.pause, backup_search.misses.saturating_add(1));
         }
     }
 }

@@ -143,7 +143,7 @@ impl<P: Peer> Relay<P> {
         let flags = if self.routes_mut(cx, row).search.is_own { flag::SEARCH } else { 0 };
         self.test_addresses(cx, row, 0, round > 0);
         let Some(round) = round.checked_sub(self.lossy_rounds(cx)) else { return };
-        let mut relays: SmallVec<[MemberIndex; 8]> = self.advertised_relays(cx.table, row).collect();
+        let mut relays: SmallVec<MemberIndex, 8> = self.advertised_relays(cx.table, row).collect();
         let is_named = !relays.is_empty();
         relays.extend(self.routes_mut(cx, row).route.via);
         if (!is_named || round > 0) && (round < 2 || cx.table.paths.connectivity.uses_relays()) {

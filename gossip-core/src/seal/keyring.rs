@@ -218,7 +218,7 @@ pub(super) fn read_secret(digits: &str) -> Option<Zeroizing<[u8; 32]>> {
         return None;
     }
     let mut bytes = Zeroizing::new([0_u8; 32]);
-    for (byte, digits) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
+    for (byte, digits) in bytes.iter_mut().zip(digits.as_chunks::<2>().0) {
         *byte = digits.iter().fold(0, |byte, digit| byte << 4 | value(*digit));
     }
     Some(bytes)

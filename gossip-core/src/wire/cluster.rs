@@ -106,8 +106,8 @@ impl ClusterKey {
         let mut bytes = [0; LEN];
         bytes[0] = domain;
         bytes[1..17].copy_from_slice(id.as_bytes());
-        for (to, number) in bytes[17..].chunks_exact_mut(8).zip(numbers) {
-            to.copy_from_slice(&number.to_be_bytes());
+        for (to, number) in bytes[17..].as_chunks_mut().0.iter_mut().zip(numbers) {
+            *to = number.to_be_bytes();
         }
         self.0.hash(&bytes)
     }

@@ -144,7 +144,7 @@ pub struct Order<'a> {
 impl Order<'_> {
     /// Returns the dependencies on messages from other origins.
     pub fn after(&self) -> impl Iterator<Item = ShortId> {
-        self.after.chunks_exact(4).map(|id| ShortId(id.iter().fold(0, |id, byte| id << 8 | u32::from(*byte))))
+        self.after.as_chunks().0.iter().map(|id| ShortId(u32::from_be_bytes(*id)))
     }
 }
 
@@ -227,7 +227,7 @@ impl<'a> Content<'a> {
 impl<'a> Order<'a> {
     fn read(sequence: u64, reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let order = Self { previous: below(sequence, reader)?, after: reader.blob(4 * MAX_AFTER)? };
-        if order.after.len() % 4 == 0 { Ok(order) } else { Err(DecodeError::OutOfRange) }
+        if order.after.len().is_multiple_of(4) { Ok(order) } else { Err(DecodeError::OutOfRange) }
     }
 }
 

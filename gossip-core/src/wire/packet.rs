@@ -220,7 +220,7 @@ const PLAIN: [(u8, usize); 5] =
 /// Validation only compares ids with each other, so it does not need the sender's real id.
 fn placeholder_id(listed: &[u8]) -> NodeId {
     let mut id = 0_u128;
-    while listed.chunks_exact(16).any(|other| other == id.to_be_bytes()) {
+    while listed.as_chunks().0.contains(&id.to_be_bytes()) {
         id += 1;
     }
     NodeId::from_bytes(id.to_be_bytes())
@@ -231,7 +231,7 @@ fn placeholder_id(listed: &[u8]) -> NodeId {
 fn check_ids(ids: Ids<'_>) -> Result<(), DecodeError> {
     for at in (0..ids.listed.len()).step_by(16) {
         let (before, id) = (&ids.listed[..at], &ids.listed[at..at + 16]);
-        if id == ids.sender.as_bytes() || before.chunks_exact(16).any(|other| other == id) {
+        if id == ids.sender.as_bytes() || before.as_chunks::<16>().0.iter().any(|other| other == id) {
             return Err(DecodeError::NonCanonical);
         }
     }

@@ -57,7 +57,7 @@ impl Cluster {
         obstacles(&mut world);
         let mut cluster = Self { world, keys, starts: 0 };
         for member in 0..count {
-            cluster.start(member, Some(0).filter(|_| member > 0));
+            cluster.start(member, (member > 0).then_some(0));
             cluster.run(Duration::from_millis(20));
         }
         cluster.until(60, "all know all", Cluster::all_alive);

@@ -139,10 +139,10 @@ impl Tasks {
 
     /// Records that a member has sent its copy of a task, or has none.
     pub(crate) fn on_recovery_response(&mut self, from: NodeId, id: TaskId) {
-        if let Some(queries) = self.owner.recovery.queries.get_mut(&from) {
-            if queries.sent.remove(&id) || queries.queued.remove(&id) {
-                queries.silent_since = self.now;
-            }
+        if let Some(queries) = self.owner.recovery.queries.get_mut(&from)
+            && (queries.sent.remove(&id) || queries.queued.remove(&id))
+        {
+            queries.silent_since = self.now;
         }
         let Some(restored) = self.owner.recovery.tasks.get_mut(&id) else { return };
         restored.answered.insert(from);

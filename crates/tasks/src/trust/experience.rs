@@ -133,7 +133,7 @@ pub(super) fn encode(mut entries: Vec<(Subject, TimedExperience)>, now: f64, max
 /// Decodes opinions published at the time `written`. Any input is accepted: counts are clamped to their limits, and an
 /// unknown format has no entries.
 pub(super) fn decode(bytes: &[u8], written: f64) -> impl Iterator<Item = (Subject, TimedExperience)> {
-    let entries = bytes.strip_prefix(&[FORMAT]).unwrap_or_default().chunks_exact(ENTRY).take(MAX_ENTRIES);
+    let entries = bytes.strip_prefix(&[FORMAT]).unwrap_or_default().as_chunks::<ENTRY>().0.iter().take(MAX_ENTRIES);
     entries.map(move |entry| {
         let [done, failed, good, bad] = core::array::from_fn(|at| f64::from(entry[8 + at]) / 16.0);
         let age = 2.0 * f64::from(u16::from_be_bytes([entry[12], entry[13]]));

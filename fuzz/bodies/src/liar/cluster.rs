@@ -91,7 +91,7 @@ impl Cluster {
 
     /// Cuts one direction of a link in place of the last one. The contact of all others keeps its links.
     pub(super) fn cut(&mut self, from: usize, to: usize) {
-        self.cut = Some((from, to)).filter(|_| from > 0 && to > 0);
+        self.cut = (from > 0 && to > 0).then_some((from, to));
     }
 
     pub(super) fn restart(&mut self, at: usize) {

@@ -4,7 +4,7 @@ use gossip_collections::SmallVec;
 
 #[derive(Clone, Debug)]
 pub(super) struct BitSet {
-    words: SmallVec<[u64; 2]>,
+    words: SmallVec<u64, 2>,
     len: u32,
     ones: u32,
 }

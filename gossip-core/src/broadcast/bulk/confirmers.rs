@@ -117,8 +117,7 @@ impl<P: Peer> Bulk<P> {
         let Some(confirmer) = self.confirmers.find(row).filter(|confirmer| !confirmer.awaited.is_empty()) else {
             return;
         };
-        let oldest: SmallVec<[ShortId; 1]> =
-            confirmer.awaited.iter().take(MAX_ASKED).map(|(_, short)| *short).collect();
+        let oldest: SmallVec<ShortId, 1> = confirmer.awaited.iter().take(MAX_ASKED).map(|(_, short)| *short).collect();
         Status::Question.write(&oldest, packet);
     }
 

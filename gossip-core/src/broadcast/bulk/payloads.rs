@@ -66,7 +66,7 @@ impl<P: Peer> Broadcast<P> {
     /// Tells an origin that is not a neighbour which of its payloads this node no longer needs.
     fn answer_origin(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, asked: List<'_, ShortId>) {
         let is_settled = |short: &ShortId| self.has_message(*short) && !self.bulk.is_missing(*short);
-        let settled: SmallVec<[ShortId; 1]> = asked.iter().take(MAX_ASKED).filter(is_settled).collect();
+        let settled: SmallVec<ShortId, 1> = asked.iter().take(MAX_ASKED).filter(is_settled).collect();
         if !settled.is_empty() {
             self.intents.push(cx.stats, Target::answer(from), Intent::PayloadResponse(settled));
         }

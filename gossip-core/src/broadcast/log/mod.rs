@@ -449,7 +449,7 @@ const MAX_CHANGES: usize = 12;
 /// Whether `difference` is the XOR of a subset of `ids`, determined by Gaussian elimination.
 fn is_xor_of_subset(difference: u32, ids: impl Iterator<Item = ShortId>) -> bool {
     let reduce = |id: u32, basis: &[u32]| basis.iter().fold(id, |id, one| id.min(id ^ one));
-    let mut basis: SmallVec<[u32; MAX_CHANGES]> = SmallVec::new();
+    let mut basis: SmallVec<u32, MAX_CHANGES> = SmallVec::new();
     for (count, id) in ids.enumerate() {
         if count == MAX_CHANGES {
             return false;

@@ -33,11 +33,11 @@ impl<P: Peer> Broadcast<P> {
         interests: &Interests,
         ids: List<'_, ShortId>,
     ) {
-        let known: SmallVec<[ShortId; 16]> = ids.iter().take(MAX_PULLED).collect();
+        let known: SmallVec<ShortId, 16> = ids.iter().take(MAX_PULLED).collect();
         // Compare only the newest messages, because the member may have older ones that it did not list.
         let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).take(MAX_PULLED);
         let lacking = recent.filter(|(_, flight)| !known.contains(&flight.short)).map(|(index, _)| index);
-        let indices: SmallVec<[HistoryIndex; 4]> = lacking.collect();
+        let indices: SmallVec<HistoryIndex, 4> = lacking.collect();
         self.send_filtered(cx, Target::answer(from), indices, interests);
         let called = from.row.is_some() && self.gossip.called == from.row;
         if !called && known.iter().any(|id| self.log.history.find_short(*id).is_none()) {

@@ -131,7 +131,7 @@ impl<P: Peer> Broadcast<P> {
         packet: &mut Writer<'_>,
     ) {
         let hot = self.gossip.hot.range(self.gossip.hot.partition_point(|hot| hot.index < from)..);
-        let batch: SmallVec<[HistoryIndex; MAX_BATCH]> = hot.map(|hot| hot.index).take(MAX_BATCH).collect();
+        let batch: SmallVec<HistoryIndex, MAX_BATCH> = hot.map(|hot| hot.index).take(MAX_BATCH).collect();
         let share = packet.room().saturating_sub(SECTION_HEADER_LEN + RUMOUR_LEN * batch.len());
         let mut done = 0;
         packet.with_share(share, |packet| done = self.write_from_history(cx, &batch, packet, &|_| None));

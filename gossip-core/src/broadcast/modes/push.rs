@@ -63,7 +63,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Chooses this round's receivers. Returns an empty list if messages from an earlier round are still queued.
-    fn receivers(&self, cx: &mut Cx<'_, P>) -> gossip_collections::SmallVec<[MemberIndex; 16]> {
+    fn receivers(&self, cx: &mut Cx<'_, P>) -> gossip_collections::SmallVec<MemberIndex, 16> {
         if self.gossip.hot.is_empty() || self.has_intents() {
             return gossip_collections::SmallVec::new();
         }

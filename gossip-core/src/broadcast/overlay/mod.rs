@@ -71,8 +71,8 @@ fn request_timeout<P: Peer>(table: &Table<P>, row: MemberIndex) -> Duration {
 #[derive(Debug)]
 pub(crate) struct Overlay {
     /// The candidate neighbours, nearest first.
-    pub(crate) candidates: SmallVec<[Candidate; 0]>,
-    pub(crate) requests: SmallVec<[LinkRequest; 0]>,
+    pub(crate) candidates: SmallVec<Candidate, 0>,
+    pub(crate) requests: SmallVec<LinkRequest, 0>,
     /// Number of members whose RTT has been measured so far.
     pub(crate) measured: usize,
     pub(crate) next_maintenance: Instant,

@@ -83,7 +83,7 @@ impl<P: Peer> Broadcast<P> {
     ) {
         let rest = &indices[self.write_from_history(cx, indices, packet, &|_| None)..];
         if !rest.is_empty() {
-            self.intents.push(cx.stats, to.clone(), Intent::Messages(SmallVec::from_slice(rest)));
+            self.intents.push(cx.stats, to.clone(), Intent::Messages(SmallVec::from(rest)));
         }
     }
 
@@ -100,7 +100,7 @@ impl<P: Peer> Broadcast<P> {
         let consumed = self.write_from_history(cx, indices, packet, &|message| Some(hashes.topic(message.topic())));
         let rest = &indices[consumed..];
         if !rest.is_empty() {
-            self.intents.push(cx.stats, to.clone(), Intent::IdsOnly(SmallVec::from_slice(rest)));
+            self.intents.push(cx.stats, to.clone(), Intent::IdsOnly(SmallVec::from(rest)));
         }
     }
 
@@ -144,7 +144,7 @@ impl<P: Peer> Broadcast<P> {
         slot: LinkSlot,
         ids: List<'_, ShortId>,
     ) {
-        let mut indices: SmallVec<[HistoryIndex; 4]> =
+        let mut indices: SmallVec<HistoryIndex, 4> =
             ids.iter().take(MAX_PULLED).filter_map(|id| self.log.history.find_short(id)).collect();
         // If this node lacks the content too, the neighbour has to get it from another member.
         indices.retain(|index| self.log.history.omitted(*index).is_none() && self.try_count_graft(cx, slot, *index));
@@ -172,7 +172,7 @@ impl<P: Peer> Broadcast<P> {
             .iter()
             .flat_map(|range| range.sequences().map(move |sequence| MessageId::new(range.origin, sequence)));
         let indices = ids.take(4 * MAX_PULLED).filter_map(|id| self.log.history.find(id)).take(MAX_PULLED);
-        let mut indices: SmallVec<[HistoryIndex; 4]> = indices.collect();
+        let mut indices: SmallVec<HistoryIndex, 4> = indices.collect();
         if !indices.is_empty() {
             self.trim_queued_responses(from.addr, &indices);
             self.skip_already_queued(cx.now, &mut indices);
@@ -187,7 +187,7 @@ impl<P: Peer> Broadcast<P> {
     /// If this node is overloaded, removes messages from `requested` that are already queued for another member. That
     /// member will offer them to its neighbours once it has received them, so they spread without a second copy from
     /// this node.
-    fn skip_already_queued(&mut self, now: Instant, requested: &mut SmallVec<[HistoryIndex; 4]>) {
+    fn skip_already_queued(&mut self, now: Instant, requested: &mut SmallVec<HistoryIndex, 4>) {
         let queue = self.intents.queue_of(Lane::Datagram, &Intent::Messages(SmallVec::new()));
         let answers =
             queue.filter_map(|(_, intent)| if let Intent::Messages(indices) = intent { Some(indices) } else { None });

@@ -99,7 +99,7 @@ impl MessageHandOver {
         let first_kept = broadcast.log.history.indices().start;
         let is_gone = |message: &Pending| message.index < first_kept && broadcast.bulk.parts(message.short).is_none();
         let excess = &self.messages[..self.messages.len().saturating_sub(MAX_TRACKED)];
-        let chunks = excess.chunks_exact(MAX_RECEIPT).take_while(|chunk| chunk.iter().all(is_gone)).count();
+        let chunks = excess.as_chunks::<MAX_RECEIPT>().0.iter().take_while(|chunk| chunk.iter().all(is_gone)).count();
 
         self.tokens.drain(..chunks);
         self.abandoned +=
@@ -141,7 +141,7 @@ impl MessageHandOver {
             }
 
             let lacking = self.payloads.iter().filter(|(_, payload)| payload.holders & target == 0);
-            let ids: SmallVec<[ShortId; 1]> = lacking.map(|(short, _)| *short).take(MAX_ASKED).collect();
+            let ids: SmallVec<ShortId, 1> = lacking.map(|(short, _)| *short).take(MAX_ASKED).collect();
             if !ids.is_empty() {
                 broadcast.intents.push(cx.stats, to, Intent::PayloadQuery(ids));
             }

@@ -62,7 +62,7 @@ impl<P: Peer> Broadcast<P> {
             self.samples.asked = Some(cx.now);
             let token = self.tokens.take();
             self.samples.open = Some(token);
-            let question = Intent::ReceiptQuery(token, SmallVec::from_slice(&[flight.short]));
+            let question = Intent::ReceiptQuery(token, SmallVec::from([flight.short]));
             self.intents.push(cx.stats, to_row(cx, *row), question);
         }
     }

@@ -196,7 +196,7 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             for (row, confirmed) in survey.next_batch(cx) {
-                let ids = SmallVec::from_slice(&[survey.short]);
+                let ids = SmallVec::from([survey.short]);
                 let query = match confirmed {
                     Confirmed::Nothing => Intent::ReceiptQuery(survey.token, ids),
                     Confirmed::Manifest | Confirmed::All => Intent::PayloadQuery(ids),
@@ -243,7 +243,7 @@ impl ActiveSurvey {
     }
 
     /// Returns the members to query now, and schedules the next step.
-    fn next_batch<P: Peer>(&mut self, cx: &Cx<'_, P>) -> SmallVec<[(MemberIndex, Confirmed); QUERY_BATCH]> {
+    fn next_batch<P: Peer>(&mut self, cx: &Cx<'_, P>) -> SmallVec<(MemberIndex, Confirmed), QUERY_BATCH> {
         let mut batch = SmallVec::new();
         self.next = self.deadline();
         for asked in self.asked.iter_mut().filter(|asked| !asked.has_all()) {

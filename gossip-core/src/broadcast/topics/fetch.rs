@@ -87,7 +87,7 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         let is_due = |(id, fetch): (&MessageId, &Fetch)| (fetch.due <= cx.now).then_some(*id);
-        let due: SmallVec<[MessageId; 16]> = self.fetches.open.iter().filter_map(is_due).collect();
+        let due: SmallVec<MessageId, 16> = self.fetches.open.iter().filter_map(is_due).collect();
         let mut pull: Option<(Target<P>, Wanted)> = None;
         for id in due {
             let Some((to, one)) = self.fetch_one(cx, id) else { continue };
@@ -104,7 +104,7 @@ impl<P: Peer> Broadcast<P> {
 
     fn send_fetch(&mut self, cx: &mut Cx<'_, P>, pull: Option<(Target<P>, Wanted)>) {
         if let Some((to, wanted)) = pull {
-            self.intents.push(cx.stats, to, Intent::Fetch(SmallVec::from_slice(&[wanted])));
+            self.intents.push(cx.stats, to, Intent::Fetch(SmallVec::from([wanted])));
         }
     }
 
@@ -147,8 +147,8 @@ impl<P: Peer> Broadcast<P> {
             return Some(Target::to(origin));
         }
         let wanting = self.links.iter().filter(|(_, link)| link.wanted.contains(topic)).map(|(_, link)| &link.addr);
-        let wanting: SmallVec<[&P; 12]> = wanting.collect();
-        if wanting.is_empty() || tries % 4 == 0 {
+        let wanting: SmallVec<&P, 12> = wanting.collect();
+        if wanting.is_empty() || tries.is_multiple_of(4) {
             let row = cx.table.pick(cx.rng, 1, |_| true).first().copied()?;
             return Some(Target::member(cx.table, row));
         }

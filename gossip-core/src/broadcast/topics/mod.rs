@@ -230,10 +230,10 @@ impl<P: Peer> Broadcast<P> {
         &mut self,
         cx: &mut Cx<'_, P>,
         to: Target<P>,
-        mut indices: SmallVec<[HistoryIndex; 4]>,
+        mut indices: SmallVec<HistoryIndex, 4>,
         wanted: &Interests,
     ) {
-        let mut names: SmallVec<[HistoryIndex; 4]> = SmallVec::new();
+        let mut names: SmallVec<HistoryIndex, 4> = SmallVec::new();
         if *wanted != Interests::All {
             indices.retain(|index| {
                 let message = self.log.history.get(*index);

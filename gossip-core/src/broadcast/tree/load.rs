@@ -194,7 +194,7 @@ impl<P: Peer> Broadcast<P> {
         for (_, link) in self.links.iter_mut().filter(|(_, link)| link.child) {
             link.penalty.stays |= link.penalty.rank.is_some_and(|rank| usize::from(rank) >= max_children);
         }
-        let mut children: SmallVec<[_; MAX_LINKS]> = SmallVec::new();
+        let mut children: SmallVec<_, MAX_LINKS> = SmallVec::new();
         for (slot, link) in self.links.iter().filter(|(_, link)| link.child) {
             let Penalty { rank, stays, .. } = link.penalty;
             children.push((!stays, rank.unwrap_or(u8::MAX), link.path.shortest, slot));

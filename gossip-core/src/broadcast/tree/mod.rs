@@ -248,7 +248,7 @@ impl Tree {
             self.feasible = (0, u32::MAX);
         }
         let offers = links.iter().filter_map(|(slot, link)| Some((self.offer(table, me, root, slot, link)?, slot)));
-        let offers: SmallVec<[(u32, LinkSlot); MAX_LINKS]> = offers.collect();
+        let offers: SmallVec<(u32, LinkSlot), MAX_LINKS> = offers.collect();
         let parent = self.route.filter(|route| route.root == root).and_then(|route| route.parent);
         let best = offers.iter().min().copied();
         let current = offers.iter().find(|(_, slot)| Some(*slot) == parent).copied();

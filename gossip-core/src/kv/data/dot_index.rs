@@ -46,7 +46,7 @@ struct Chunk {
     deleted: u64,
     /// Where to find the key of each write in `present`, in counter order: the key's slot in the store's index or, for
     /// a tombstone or an expired entry, its sequence number.
-    places: SmallVec<[u32; 4]>,
+    places: SmallVec<u32, 4>,
 }
 
 impl DotIndex {

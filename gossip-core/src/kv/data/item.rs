@@ -169,16 +169,16 @@ impl StoredItem {
         }
     }
 
-    pub(crate) fn heads(&self) -> SmallVec<[Dot<Identity>; 2]> {
+    pub(crate) fn heads(&self) -> SmallVec<Dot<Identity>, 2> {
         match self {
             Self::Plain { writer, counter, .. } => SmallVec::from_iter([Dot::new(**writer, *counter)]),
             Self::Successor(successor) => successor.plain.heads(),
-            Self::Rich(item) => SmallVec::from_slice(item.heads()),
+            Self::Rich(item) => SmallVec::from(item.heads()),
         }
     }
 
     /// Returns the key's latest writes, and all earlier ones that still contribute to its content.
-    pub(crate) fn dots(&self) -> SmallVec<[Dot<Identity>; 2]> {
+    pub(crate) fn dots(&self) -> SmallVec<Dot<Identity>, 2> {
         match self {
             Self::Plain { .. } | Self::Successor(_) => self.heads(),
             Self::Rich(item) => item.dots(),

@@ -180,7 +180,7 @@ impl Store {
     }
 
     /// Returns the writes that make up a key's current state, even if the key is deleted or expired.
-    pub(crate) fn dots(&self, key: &Key) -> SmallVec<[Dot<Identity>; 2]> {
+    pub(crate) fn dots(&self, key: &Key) -> SmallVec<Dot<Identity>, 2> {
         self.get(key).map_or_else(|| self.open(key).unwrap_or_default().dots(), StoredItem::dots)
     }
 
@@ -415,10 +415,10 @@ impl Store {
         let dots = if let Some(slot) = slot {
             let stored = self.items[slot.index()].take()?;
             let dots = stored.dots();
-            if let StoredItem::Rich(item) = &stored {
-                if let Some(at) = item.expires {
-                    self.expiring.remove(&(at, key.clone()));
-                }
+            if let StoredItem::Rich(item) = &stored
+                && let Some(at) = item.expires
+            {
+                self.expiring.remove(&(at, key.clone()));
             }
             self.count(key, &stored, dots.len(), |sum, part| *sum -= part);
             self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&dots));
@@ -498,16 +498,16 @@ impl Store {
 
     /// Returns the byte string that identifies a key's state in the set reconciliation index. `dots` are the writes
     /// that make up the key, and the first `heads` of them are its latest writes.
-    fn version_of(&self, dots: &[Dot<Identity>], heads: usize) -> SmallVec<[u8; 64]> {
+    fn version_of(&self, dots: &[Dot<Identity>], heads: usize) -> SmallVec<u8, 64> {
         let mut version = SmallVec::new();
         let (heads, others) = dots.split_at(heads);
         for head in heads {
-            version.extend_from_slice(head.writer.id.as_bytes());
-            version.extend_from_slice(&head.writer.generation.to_be_bytes());
-            version.extend_from_slice(&head.counter.to_be_bytes());
+            version.extend(head.writer.id.as_bytes());
+            version.extend(&head.writer.generation.to_be_bytes());
+            version.extend(&head.counter.to_be_bytes());
         }
         if !others.is_empty() {
-            version.extend_from_slice(&self.sum(others).to_be_bytes());
+            version.extend(&self.sum(others).to_be_bytes());
         }
         version
     }

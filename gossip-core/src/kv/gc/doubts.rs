@@ -248,7 +248,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Returns the parts of a counter range that this node has not seen.
-    pub(in crate::kv) fn unseen(&self, (writer, first, last): Range) -> SmallVec<[(u64, u64); 4]> {
+    pub(in crate::kv) fn unseen(&self, (writer, first, last): Range) -> SmallVec<(u64, u64), 4> {
         match self.context.runs(writer) {
             [] => missing(&[(first, last)], self.context.seen(writer).into_iter()),
             runs => missing(&[(first, last)], runs.iter().copied()),

@@ -19,7 +19,7 @@ pub(in crate::kv) enum EntryError {
     Malformed,
     /// The entry is an incremental change to a state that this node does not have. The writes with these counters must
     /// not be marked as seen.
-    MissingBase(SmallVec<[u64; 2]>),
+    MissingBase(SmallVec<u64, 2>),
 }
 
 impl<P: Peer> KvState<P> {

@@ -43,8 +43,8 @@ struct PendingChange {
 
 /// The state of a large item before a write, reduced to the fields that [`PendingChanges`] needs to track the change.
 pub(in crate::kv) struct PreviousState {
-    heads: SmallVec<[Dot<Identity>; 2]>,
-    dots: SmallVec<[Dot<Identity>; 2]>,
+    heads: SmallVec<Dot<Identity>, 2>,
+    dots: SmallVec<Dot<Identity>, 2>,
     has_ttl: bool,
     is_expired: bool,
 }
@@ -54,7 +54,7 @@ impl PreviousState {
     /// tracked.
     pub(in crate::kv) fn new(item: &Item, now: Instant) -> Option<Self> {
         is_at_least(item, MIN_LARGE_ITEM_SIZE).then(|| Self {
-            heads: SmallVec::from_slice(item.heads()),
+            heads: SmallVec::from(item.heads()),
             dots: item.dots(),
             has_ttl: item.expires.is_some(),
             is_expired: is_expired_entry(item, now),

@@ -13,7 +13,7 @@ use crate::peer::Peer;
 /// Maximum length of a ranking, which includes the observers and spares to replace unresponsive ones.
 pub(super) const MAX_RANKED: usize = 16;
 
-pub(in crate::membership) type Ranked = SmallVec<[MemberIndex; MAX_RANKED]>;
+pub(in crate::membership) type Ranked = SmallVec<MemberIndex, MAX_RANKED>;
 
 /// Returns the `count` highest-ranked observers of `subject`. Any alive member is eligible, including this node. This
 /// scans the whole table, so call it only for suspected members, not for every packet.
@@ -45,7 +45,7 @@ fn highest_ranked<P: Peer>(
     members: &mut impl Iterator<Item = MemberIndex>,
 ) -> Ranked {
     let count = count.min(MAX_RANKED);
-    let mut best: SmallVec<[(u64, MemberIndex); MAX_RANKED]> = SmallVec::new();
+    let mut best: SmallVec<(u64, MemberIndex), MAX_RANKED> = SmallVec::new();
     let position = u64::from(table.position(subject)) << 32;
     for index in members {
         let row = table.row(index);

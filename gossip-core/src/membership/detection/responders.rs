@@ -12,7 +12,7 @@ const MAX_RESPONDERS: usize = 8;
 
 /// The members that responded most recently, each with the time at which its last response arrived, newest first.
 #[derive(Debug, Default)]
-pub(in crate::membership) struct Responders(SmallVec<[(Instant, MemberIndex); MAX_RESPONDERS]>);
+pub(in crate::membership) struct Responders(SmallVec<(Instant, MemberIndex), MAX_RESPONDERS>);
 
 impl Responders {
     pub(in crate::membership) fn insert(&mut self, now: Instant, index: MemberIndex) {

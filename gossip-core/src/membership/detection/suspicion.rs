@@ -35,7 +35,7 @@ pub(in crate::membership) struct Accuser {
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Accusations {
     /// The members whose probes failed, which can include this node.
-    pub(super) accusers: SmallVec<[Accuser; 4]>,
+    pub(super) accusers: SmallVec<Accuser, 4>,
     /// The members whose confirmations count, in rank order: first the observers, then the spares that stand in for
     /// unresponsive observers.
     pub(super) ranked: Ranked,
@@ -82,7 +82,7 @@ impl Accusations {
         table: &Table<P>,
         validity: Duration,
         silent: Duration,
-    ) -> SmallVec<[NodeId; 4]> {
+    ) -> SmallVec<NodeId, 4> {
         let counts = |accuser: &&Accuser| {
             now.since(accuser.at) <= validity && silent >= accuser.timeout && self.is_observer(table, accuser.by)
         };

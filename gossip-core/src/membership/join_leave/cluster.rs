@@ -69,7 +69,7 @@ impl<P: Peer> Membership<P> {
 
     /// Adds the CLUSTER section to a fraction of the pings.
     pub(in crate::membership) fn write_cluster_rarely(&self, number: u32, to: &P, packet: &mut Writer<'_>) {
-        if number % PINGS_PER_CLUSTER_ID == 0 && self.cluster.id.is_some() {
+        if number.is_multiple_of(PINGS_PER_CLUSTER_ID) && self.cluster.id.is_some() {
             self.write_cluster(to, packet);
         }
     }

@@ -91,7 +91,7 @@ impl<P: Peer> Membership<P> {
         if from.is_known() {
             *asked = cx.now + cx.config.membership.probe_timeout;
         }
-        self.intents.push(cx.stats, Target::answer(from), Intent::Records(SmallVec::from_slice(&[ME])));
+        self.intents.push(cx.stats, Target::answer(from), Intent::Records(SmallVec::from([ME])));
         true
     }
 
@@ -143,7 +143,7 @@ impl<P: Peer> Membership<P> {
                 Status::Down => self.apply_claim(cx, index, claimed),
                 Status::Left => self.queue_update(cx, index),
             }
-            Intent::Records(SmallVec::from_slice(&[index]))
+            Intent::Records(SmallVec::from([index]))
         } else {
             self.force_former_to_leave(cx, id)?;
             Intent::FormerLeft(id)

@@ -245,7 +245,7 @@ impl<P: Peer> Membership<P> {
             // The ack has verified the address of the node that loses the id conflict. Send that node the winner's
             // record, so that it pings the winner itself.
             let to = Target::to(from.addr.clone());
-            self.intents.push(cx.stats, to, Intent::Records(SmallVec::from_slice(&[index])));
+            self.intents.push(cx.stats, to, Intent::Records(SmallVec::from([index])));
         } else if !wins {
             // Any member could respond with this node's id, so give up the id only if a signed record proves that the
             // other node has the key pair.

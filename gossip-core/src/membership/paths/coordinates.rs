@@ -108,7 +108,7 @@ impl Coordinates {
     /// Whether the ack to this ping should carry the coordinate. If the ping is not a heartbeat, the ack always does,
     /// because the sender may not ping this node again soon.
     pub(in crate::membership) fn is_due_in_ack(&self, ping: Ping) -> bool {
-        ping.promise == 0 || ping.probe.number % SEND_EVERY == 0 || self.samples < WARM_UP_SAMPLES
+        ping.promise == 0 || ping.probe.number.is_multiple_of(SEND_EVERY) || self.samples < WARM_UP_SAMPLES
     }
 
     /// Records that the round-trip time to this member has just been measured.

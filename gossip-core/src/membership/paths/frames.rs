@@ -23,11 +23,11 @@ impl<P: Peer> Membership<P> {
 
     /// Handles an address that the transport could not reach over the stream lane.
     pub(crate) fn handle_stream_failure(&self, cx: &mut Cx<'_, P>, addr: &P) {
-        if let Some(index) = cx.table.find_addr(addr) {
-            if cx.table.row(index).frames != Frames::No {
-                cx.table.row_mut(index).frames = Frames::Yes;
-                cx.table.stream_mut(index).handle_refused(cx.now);
-            }
+        if let Some(index) = cx.table.find_addr(addr)
+            && cx.table.row(index).frames != Frames::No
+        {
+            cx.table.row_mut(index).frames = Frames::Yes;
+            cx.table.stream_mut(index).handle_refused(cx.now);
         }
     }
 }

@@ -19,10 +19,10 @@ impl<P: Peer> Membership<P> {
     /// Probes the path MTU to a member that does not acknowledge large packets.
     pub(in crate::membership) fn probe_path(&mut self, cx: &mut Cx<'_, P>) {
         let target = cx.table.mtu_probe_target.take().and_then(|row| cx.table.get(row));
-        if let Some(to) = target.filter(|row| row.status.is_live()).map(|row| row.addr.clone()) {
-            if !cx.table.paths.sizes.is_narrow(cx.now, &to) {
-                self.size_prober.begin(cx.now, to, || cx.rng.u32());
-            }
+        if let Some(to) = target.filter(|row| row.status.is_live()).map(|row| row.addr.clone())
+            && !cx.table.paths.sizes.is_narrow(cx.now, &to)
+        {
+            self.size_prober.begin(cx.now, to, || cx.rng.u32());
         }
 
         let Some(peer) = self.size_prober.due(cx.now) else { return };

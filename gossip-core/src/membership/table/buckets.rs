@@ -39,12 +39,7 @@ impl<P: Peer> Table<P> {
 
     /// Returns the live members with a position in `first..=last`, in ascending order, and the last position covered.
     /// Once the search has found `most` members, it stops at the end of the current bucket.
-    pub(in crate::membership) fn range(
-        &self,
-        first: u32,
-        last: u32,
-        most: usize,
-    ) -> (SmallVec<[MemberIndex; 64]>, u32) {
+    pub(in crate::membership) fn range(&self, first: u32, last: u32, most: usize) -> (SmallVec<MemberIndex, 64>, u32) {
         let mut found = SmallVec::new();
         let mut bucket = first >> (32 - LOG_BUCKETS);
         loop {

@@ -7,7 +7,7 @@ use super::row::{ME, MemberIndex};
 use crate::peer::Peer;
 use crate::random::Rng;
 
-pub(in crate::membership) type Sample = SmallVec<[MemberIndex; 16]>;
+pub(in crate::membership) type Sample = SmallVec<MemberIndex, 16>;
 
 impl<P: Peer> Table<P> {
     /// Samples up to `count` distinct live members that satisfy `fits`, excluding this node.
@@ -30,7 +30,7 @@ impl<P: Peer> Table<P> {
             }
             return drawn;
         }
-        let mut all: SmallVec<[MemberIndex; 80]> = self.live().iter().map(|at| MemberIndex(*at)).collect();
+        let mut all: SmallVec<MemberIndex, 80> = self.live().iter().map(|at| MemberIndex(*at)).collect();
         all.retain(|index| *index != ME && fits(*index));
         rng.shuffle(&mut all);
         drawn.extend(all.into_iter().take(wanted));

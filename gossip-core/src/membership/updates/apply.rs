@@ -244,7 +244,7 @@ impl<P: Peer> Membership<P> {
         cx: &mut Cx<'_, P>,
         index: MemberIndex,
         accused: Option<NodeId>,
-        confirmed: SmallVec<[NodeId; 4]>,
+        confirmed: SmallVec<NodeId, 4>,
     ) {
         self.checks.close(cx.table, index);
         cx.stats.verdicts += 1;

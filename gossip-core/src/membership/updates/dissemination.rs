@@ -69,7 +69,7 @@ impl<P: Peer> Membership<P> {
         }
         let table = &*cx.table;
         for index in table.sample(cx.rng, ADDRESS_ANNOUNCEMENT_FANOUT, |index| !table.is_behind_nat(index)) {
-            self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Records(SmallVec::from_slice(&[ME])));
+            self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Records(SmallVec::from([ME])));
         }
     }
 
@@ -172,7 +172,7 @@ impl<P: Peer> Membership<P> {
     ) {
         let written = self.write_records(cx, members, packet);
         if (1..members.len()).contains(&written) {
-            let rest = SmallVec::from_slice(&members[written..]);
+            let rest = SmallVec::from(&members[written..]);
             self.intents.push(cx.stats, to.clone(), Intent::Records(rest));
         }
     }

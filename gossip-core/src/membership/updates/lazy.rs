@@ -89,7 +89,7 @@ impl<P: Peer> Membership<P> {
         from: &Source<'_, P>,
         notices: List<'_, Notice>,
     ) {
-        let mut missing: SmallVec<[u32; 4]> = SmallVec::new();
+        let mut missing: SmallVec<u32, 4> = SmallVec::new();
         for Notice { name, incarnation } in notices.iter() {
             let known = cx.table.find_short(name, from.addr);
             match known {
@@ -131,7 +131,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
         self.send_former_left(cx, from, |name| names.iter().take(MAX_REQUESTED).any(|asked| asked == name));
-        let members: SmallVec<[MemberIndex; 4]> =
+        let members: SmallVec<MemberIndex, 4> =
             names.iter().take(MAX_REQUESTED).filter_map(|name| cx.table.find_short(name, from.addr)).collect();
         if !members.is_empty() {
             self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Records(members));

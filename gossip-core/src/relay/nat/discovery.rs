@@ -110,7 +110,7 @@ impl<P: Peer> Relay<P> {
         }
         match &self.nat.former {
             former if !is_lost || former.is_empty() => (),
-            _ if round > DATAGRAM_ROUNDS && round % 2 == 0 => membership.join_as_if_alone(cx),
+            _ if round > DATAGRAM_ROUNDS && round.is_multiple_of(2) => membership.join_as_if_alone(cx),
             former => membership.retry_join(cx, &former[round as usize / 2 % former.len()].1),
         }
     }

@@ -67,7 +67,8 @@ impl Exchange {
             return;
         }
         self.draw = ShortId::of(self.draw, now.as_micros()).0;
-        if self.draw % PROBES_PER_DRAW == 0 && packet.section(tag::HEAD_DIGEST, |w| w.u32(heads.fingerprint())).is_ok()
+        if self.draw.is_multiple_of(PROBES_PER_DRAW)
+            && packet.section(tag::HEAD_DIGEST, |w| w.u32(heads.fingerprint())).is_ok()
         {
             self.announce_at = now + INTERVAL;
             self.may_respond = true;

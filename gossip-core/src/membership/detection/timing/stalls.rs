@@ -28,7 +28,7 @@ impl<P: Peer> Membership<P> {
         self.checks.forget_unanswered();
         cx.table.signals.raise(Signal::Stalled(due));
 
-        let mut postponed: SmallVec<[MemberIndex; 8]> = SmallVec::new();
+        let mut postponed: SmallVec<MemberIndex, 8> = SmallVec::new();
         for check in self.checks.iter_mut() {
             check.discount_stall(cx.now, cx.now.since(due));
             if check.deadline <= until {
