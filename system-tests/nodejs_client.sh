@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds, lints and runs a copy of examples/node, with types from a running agent: system-tests/nodejs_client.sh BINARY
+# Type-checks, lints and runs a copy of examples/node, with types from a running agent: system-tests/nodejs_client.sh BINARY
 set -euo pipefail
 gossip=$(realpath "${1:?usage: system-tests/nodejs_client.sh BINARY}")
 cd "$(dirname "$0")/../examples/node"
@@ -24,13 +24,13 @@ XDG_STATE_HOME=$place "$gossip" agent --bind 127.0.0.1:0 > /dev/null &
 "$gossip" status --ready
 npm ci
 npm run --silent types
-npm run --silent build
+npm run --silent check
 npm run --silent lint
 
-node dist/worker.js &
+node src/worker.ts &
 worker=$!
-expect 0 '^3$' node dist/submit.js three short words
-expect 0 '^0$' node dist/submit.js
+expect 0 '^3$' node src/submit.ts three short words
+expect 0 '^0$' node src/submit.ts
 expect 1 'the input is not text' "$gossip" submit --can count --wait --retries 0 <<< $'\xff'
 # This input takes many reads, and has a line separator of Unicode between its words.
 printf '\303\244\342\200\250%.0s' {1..100000} > long
@@ -39,9 +39,9 @@ kill $worker
 wait $worker || true
 
 "$gossip" work --can count -- false > /dev/null &
-expect 1 'has ended as failed' node dist/submit.js in vain
+expect 1 'has ended as failed' node src/submit.ts in vain
 
-# A field that the API lacks must not compile.
+# A field that the API lacks must fail the type check.
 sed -i 's/{ can, data }/{ can, input: data }/' src/submit.ts
-expect 1 "'input' does not exist" npm run --silent build
-echo "the example builds and runs"
+expect 1 "'input' does not exist" npm run --silent check
+echo "the example runs"

@@ -78,7 +78,7 @@ crashes_django() {
 }
 
 clients_node() {
-    need npm "install Node.js 20 or later"
+    need npm "install Node.js 26 or later"
     need curl "Debian has it in curl"
     build_binary
     system-tests/nodejs_client.sh "$gossip"

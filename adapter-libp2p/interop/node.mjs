@@ -49,26 +49,19 @@ const outbound = new Map()
 async function send (peer, ...sections) {
   const packet = wire.encodePacket(key, me, sections)
   if (!outbound.has(peer.toString())) outbound.set(peer.toString(), open(peer))
-  const queue = await outbound.get(peer.toString())
-  queue.push(Buffer.concat([wire.varint(packet.length), packet]))
+  const stream = await outbound.get(peer.toString())
+  stream.send(Buffer.concat([wire.varint(packet.length), packet]))
 }
 async function open (peer) {
   const stream = await libp2p.dialProtocol(peer, PROTOCOL)
-  const waiting = []
-  let wake
-  stream.sink((async function * () {
-    for (;;) {
-      while (waiting.length > 0) yield waiting.shift()
-      await new Promise(resolve => { wake = resolve })
-    }
-  })()).catch(() => outbound.delete(peer.toString()))
-  return { push: frame => { waiting.push(frame); wake?.() } }
+  stream.addEventListener('close', () => outbound.delete(peer.toString()))
+  return stream
 }
 const trySend = (...args) => send(...args).catch(error => tell('unsent', { error: String(error) }))
 
-await libp2p.handle(PROTOCOL, async ({ stream, connection }) => {
+await libp2p.handle(PROTOCOL, async (stream, connection) => {
   let rest = Buffer.alloc(0)
-  for await (const chunk of stream.source) {
+  for await (const chunk of stream) {
     rest = Buffer.concat([rest, chunk.subarray()])
     for (;;) {
       const reader = new wire.Reader(rest)

@@ -1,6 +1,6 @@
 //! A node of another implementation, in JavaScript, in a cluster with two nodes of this one.
 //!
-//! Skipped without Node.js 20 or its packages. Run `npm install` in `interop/` to install these.
+//! Skipped without Node.js 26 or its packages. Run `npm install` in `interop/` to install these.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -39,7 +39,7 @@ async fn a_node_in_javascript_joins_reads_writes_stays_and_leaves() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("interop");
     let there = child_command("node").arg("--version").output().is_ok();
     if !there || !folder.join("node_modules").is_dir() {
-        gossip_conformance::machine::skip(&format!("Node.js 20, and `npm install` in {}", folder.display()));
+        gossip_conformance::machine::skip(&format!("Node.js 26, and `npm install` in {}", folder.display()));
         return;
     }
     let nodes = cluster_with(2, slow_probes).await;

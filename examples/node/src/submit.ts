@@ -1,6 +1,6 @@
 // Submits its arguments as a task for the skill "count", and prints the result.
 
-import { call, stream } from "./agent.js";
+import { call, stream } from "./agent.ts";
 
 async function run(can: string, data: string): Promise<string | undefined> {
   const { task, warning } = await call("post", "/v1/tasks", { can, data });

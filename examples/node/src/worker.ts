@@ -1,6 +1,6 @@
 // Runs tasks of the skill "count", one at a time. If this program ends, its running task starts again elsewhere.
 
-import { call, stream } from "./agent.js";
+import { call, stream } from "./agent.ts";
 
 /** Replace this function with your own work. */
 async function countWords(text: string | undefined): Promise<string> {
