@@ -61,6 +61,9 @@ class DataTest(Case):
         await a.increment("requests", expires=3600)
         with self.assertRaisesRegex(Error, "has a TTL"):
             await a.increment("requests")
+        for ttl in (0, -1):
+            with self.assertRaisesRegex(InvalidInput, "greater than 0"):
+                await a.increment("requests", expires=ttl)
         self.assertEqual(await a.increment("requests", expires="never"), 2)
         self.assertEqual(await a.increment("requests"), 3)
 

@@ -8,8 +8,8 @@ from typing import Any, Literal
 from ._feed import Feed
 from ._http import log
 from ._session import Session, batches
-from ._values import Json, Kind, decode, encode, from_field, millis, to_field
-from .errors import Incomplete, NotFound
+from ._values import Json, Kind, decode, encode, from_field, millis, to_field, to_seconds
+from .errors import Incomplete, InvalidInput, NotFound
 
 # The pause before a watch asks an agent that has not joined for its keys again.
 _RETRY_SECONDS = 0.25
@@ -32,6 +32,9 @@ def _value(entry: Json, kind: Kind) -> Any:
 def _lifetime(expires: float | Literal["run", "never"] | None) -> int | str | None:
     if expires == "run" or expires == "never":
         return expires
+    # Other stores read such a TTL as "never", but here it would delete the key.
+    if expires is not None and to_seconds(expires) <= 0:
+        raise InvalidInput(f"expires must be greater than 0, not {expires!r}", 'for a key without a TTL, pass "never"')
     return millis(expires)
 
 

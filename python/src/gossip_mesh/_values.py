@@ -141,11 +141,13 @@ def from_field(name: str, line: Mapping[str, Any]) -> bytes:
     return value.encode() if isinstance(value, str) else encode(value)
 
 
-def millis(seconds: float | timedelta | None) -> int | None:
-    if seconds is None:
-        return None
+def to_seconds(seconds: float | timedelta) -> float:
     if isinstance(seconds, timedelta):
         seconds = seconds.total_seconds()
     if not isinstance(seconds, int | float) and not hasattr(seconds, "__float__") or not math.isfinite(seconds):
         raise InvalidInput(f"{seconds!r} is not a valid time value", "pass a number of seconds")
-    return max(1, round(seconds * 1000))
+    return seconds
+
+
+def millis(seconds: float | timedelta | None) -> int | None:
+    return None if seconds is None else max(1, round(to_seconds(seconds) * 1000))
