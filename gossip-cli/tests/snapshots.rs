@@ -129,6 +129,24 @@ fn figures_for_a_save_of_many_agreed_keys() {
 }
 
 #[test]
+fn a_truncated_backup_is_replaced_only_by_one_with_keys() {
+    let site = Site::new();
+    let [full, empty] = ["full", "empty"].map(|name| site.start(name, &[]));
+    let file = site.arg("backup");
+    full.set("k", "v");
+    full.run(&["snapshot", "save", &file]).ok();
+    let mut truncated = std::fs::read(&file).unwrap();
+    truncated.pop();
+    std::fs::write(&file, &truncated).unwrap();
+
+    empty.run(&["snapshot", "save", &file]).refused(1, &["unreadable", "--force"]);
+    assert_eq!(std::fs::read(&file).unwrap(), truncated);
+
+    full.run(&["snapshot", "save", &file]).ok();
+    full.run(&["snapshot", "inspect", &file]).ok();
+}
+
+#[test]
 fn a_damaged_file_is_refused_and_changes_nothing() {
     let site = Site::new();
     let agent = site.start("a", &[]);
