@@ -155,10 +155,7 @@ fn own_keys_come_back_to_their_owner_and_others_leave_them_out() {
     a.run(&["delete", "--own", "port"]).ok();
     for args in [&["import", "-"][..], &["import", "--own", "-"]] {
         let imported = a.run_with_input(args, &exported.stdout).ok();
-        assert!(
-            imported.stderr.contains("1 keys were left out") && imported.stderr.contains("@b/port"),
-            "{imported:?}"
-        );
+        assert!(imported.stderr.contains("1 key was left out") && imported.stderr.contains("@b/port"), "{imported:?}");
         assert_eq!(a.run(&["get", "--own", "port"]).ok().stdout, "80\n");
     }
     assert_eq!(a.run(&["list", "@a/"]).ok().stdout, "@a/port\t80\n@a/shared\tx\n");

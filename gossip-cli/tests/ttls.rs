@@ -89,7 +89,7 @@ fn an_import_reports_an_expired_entry_and_leaves_its_key_alone() {
         json!({ "lease": { "$gossip": { "type": "register", "value": "old", "expires_at": 1000 } } }).to_string();
 
     let said = agent.run_with_input(&["import", "-"], &file).ok().stderr;
-    assert!(said.contains("1 keys were left out") && said.contains("\"lease\" has expired"), "{said}");
+    assert!(said.contains("1 key was left out") && said.contains("\"lease\" has expired"), "{said}");
     assert_eq!(agent.run(&["get", "lease"]).ok().stdout, "current\n");
 
     agent.run_with_input(&["import", "-", "--expires=never"], &file).ok();

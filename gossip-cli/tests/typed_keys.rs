@@ -149,7 +149,7 @@ fn an_export_of_all_types_is_imported_as_it_was() {
     a.run(&["set", "m", "v", "--field", "f", "--field", "g"]).ok();
     a.run(&["set", "times", "7", "--type", "sketch"]).ok();
     let exported = a.run(&["export"]).ok();
-    assert!(exported.stderr.contains("1 keys were left out"), "{exported:?}");
+    assert!(exported.stderr.contains("1 key was left out"), "{exported:?}");
     assert_eq!(exported.json()["n"], json!({ "$gossip": { "type": "counter", "value": -5 } }));
     // The import runs twice, over existing values, and replaces them.
     b.run(&["add", "s", "z"]).ok();

@@ -28,7 +28,7 @@ immediately. SIGHUP reloads the --config and --keyring files. To preview a confi
 
 Handlers of events (--on-event) and queries (--on-query) get three environment variables: GOSSIP_EVENT (the kind of
 event, or `query`), GOSSIP_NAME (this member's name) and GOSSIP_SOCKET (the agent's socket). Their standard error goes
-to the agent's log. By default up to four handlers run concurrently, up to 256 events are queued, and a handler is
+to the agent's log. By default up to four handlers run concurrently, up to 65536 events are queued, and a handler is
 killed after 30 seconds. `gossip info` counts the results and the dropped events.";
 
 #[derive(Args, Debug)]

@@ -99,13 +99,18 @@ fn so_far(imported: usize, failure: Failure) -> Failure {
         .hint("it is safe to run the same import again")
 }
 
+fn note_left_out(count: usize, why: &str) {
+    let keys = if count == 1 { "key was" } else { "keys were" };
+    output::note(&format!("{count} {keys} left out: {why}"));
+}
+
 fn show(total: &Imported, json: bool) -> Result<(), Failure> {
     let Imported { imported, bytes, version, left_out, why } = total;
     if json {
         return output::json(&api::Json::to_json(total));
     }
     if let (Some(left_out), Some(why)) = (left_out, why) {
-        output::note(&format!("{left_out} keys were left out: {}", output::printable(why)));
+        note_left_out(*left_out, &output::printable(why));
     }
     let last = version.as_ref().map(|version| format!(", last version {version}")).unwrap_or_default();
     output::line(&format!("imported {imported} entries, {bytes} bytes{last}"))
@@ -166,9 +171,9 @@ impl Listed {
 struct Export {
     writer: Writer,
     out: output::Buffered,
-    sketches: u64,
-    no_texts: u64,
-    keys_of_runs: u64,
+    sketches: usize,
+    no_texts: usize,
+    keys_of_runs: usize,
 }
 
 impl Export {
@@ -189,12 +194,12 @@ impl Export {
         self.out.write(self.writer.end())?;
         self.out.flush()?;
         for (count, why) in [
-            (self.sketches, "sketches cannot be exported"),
+            (self.sketches, "sketches, and maps that contain one, cannot be exported"),
             (self.no_texts, "their names are not valid UTF-8, which JSON requires"),
             (self.keys_of_runs, "they are ephemeral (written with --expires run)"),
         ] {
             if count > 0 {
-                output::note(&format!("{count} keys were left out: {why}"));
+                note_left_out(count, why);
             }
         }
         Ok(())
