@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, id};
 fn add_member(cluster: &mut Cluster, at: u64, metadata: &[u8]) {
     let now = cluster.now;
     cluster.start(at, 1, Config::lan());
-    cluster.node(at).set_application_metadata(now, metadata).unwrap();
+    cluster.node(at).set_metadata(now, metadata).unwrap();
     cluster.node(at).set_name(now, &format!("n{at}")).unwrap();
     cluster.node(at).join(now, 1).unwrap();
 }
@@ -51,8 +51,38 @@ fn metadata_above_the_receivers_limit_is_not_awaited() {
     assert!(cluster.bytes[&(2, 1)] < 2000, "{:?}", cluster.bytes);
 
     let now = cluster.now;
-    cluster.node(2).set_application_metadata(now, b"short").unwrap();
+    cluster.node(2).set_metadata(now, b"short").unwrap();
     cluster.until(5, "shorter metadata arrives", |it| it.nodes[&1].members().get(id(2)).unwrap().name().is_some());
+}
+
+#[test]
+fn name_and_metadata_do_not_overwrite_each_other() {
+    let mut cluster = Cluster::joined(1, &Config::lan());
+    let now = cluster.now;
+    let node = cluster.node(1);
+    node.set_name(now, "old").unwrap();
+    node.set_metadata(now, b"\0first").unwrap();
+    assert_eq!(node.members().get(id(1)).unwrap().name(), Some("old"));
+
+    node.set_name(now, "renamed").unwrap();
+    let room = 512 - 15 - "renamed".len();
+    assert_eq!(node.set_metadata(now, &vec![7; room + 1]), Err(CommandError::TooLarge { max: room }));
+    let me = node.members().get(id(1)).unwrap();
+    assert_eq!((me.name(), me.application_metadata()), (Some("renamed"), &b"\0first"[..]));
+
+    node.set_metadata(now, b"").unwrap();
+    assert_eq!(node.members().get(id(1)).unwrap().metadata, br#"{"v":1,"n":"renamed"}"#);
+}
+
+#[test]
+fn metadata_that_looks_like_a_name_can_be_replaced() {
+    let mut cluster = Cluster::joined(1, &Config::lan());
+    let now = cluster.now;
+    let node = cluster.node(1);
+    for metadata in [&br#"{"v":1,"n":"first"}"#[..], br#"{"v":1,"n":"second"}"#, b""] {
+        node.set_metadata(now, metadata).unwrap();
+        assert_eq!(node.members().get(id(1)).unwrap().metadata, metadata);
+    }
 }
 
 #[test]

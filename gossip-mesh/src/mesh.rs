@@ -177,7 +177,7 @@ impl<P: Address> Mesh<P> {
         self.link.local_addr()
     }
 
-    /// Replaces the tags of this member.
+    /// Replaces the tags of this member. The application's [metadata](Handle::set_metadata) is unchanged.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -188,12 +188,13 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// Returns an error if a key is invalid, or name and tags are longer than `membership.max_metadata`.
+    /// Returns an error if a key is invalid, or name, tags and metadata together exceed `membership.max_metadata`.
     pub fn set_tags(&self, tags: BTreeMap<String, String>) -> Result<()> {
         let profile = Profile::new(self.name(), tags).map_err(Error::of_profile)?;
         self.with(|services, node, now| {
-            let metadata = services.metadata(node, &profile).map_err(Error::of_profile)?;
-            node.set_metadata(now, &metadata).map_err(|error| match error {
+            // Tags that are too long on their own get more specific advice.
+            profile.encode(node.config().membership.max_metadata).map_err(Error::of_profile)?;
+            services.set_profile(node, now, &profile).map_err(|error| match error {
                 gossip_core::CommandError::Leaving => Error::stopped(),
                 error => Error::of_profile(error.into()),
             })

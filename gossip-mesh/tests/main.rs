@@ -16,6 +16,7 @@ mod members;
 mod messages;
 mod newcomers;
 mod partial_views;
+mod profiles;
 mod requests;
 mod runtimes;
 mod seats;

@@ -254,7 +254,7 @@ impl<P: Peer> Member<P> {
             node.set_key_pair(now, key_pair, roster).map_err(|_| OpenError::OtherId)?;
         }
         node.broadcasts_mut(now).set_zone_reader(Placement::tagged_zone);
-        node.set_metadata(now, &metadata).map_err(|error| OpenError::Profile(error.into()))?;
+        node.set_profile(now, &metadata).map_err(|error| OpenError::Profile(error.into()))?;
 
         // Restore and start the services.
         #[cfg(feature = "committee")]

@@ -42,7 +42,9 @@ impl std::error::Error for ProfileError {}
 impl From<gossip_core::CommandError> for ProfileError {
     fn from(error: gossip_core::CommandError) -> Self {
         let message = format!("name and tags cannot be sent: {error}");
-        Self { message, hint: "use fewer tags, raise `transport.datagram_mtu`, or enable the stream lane" }
+        let hint = "use fewer tags or less metadata; if they are within `membership.max_metadata`, raise \
+                    `transport.datagram_mtu` or enable the stream lane";
+        Self { message, hint }
     }
 }
 

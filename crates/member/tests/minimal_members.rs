@@ -31,7 +31,7 @@ fn cluster_with_seed_node(has_messages: bool) -> World {
     settings.config.kv.enabled = false;
     world.start(MINIMAL, settings, []);
     if !has_messages {
-        world.with_member(MINIMAL, |_, node, now| node.set_metadata(now, b"")).unwrap();
+        world.with_member(MINIMAL, |_, node, now| node.set_profile(now, b"")).unwrap();
     }
     (1..=3).for_each(|member| start_full_member(&mut world, member));
     world.run(30 * SECOND);

@@ -124,7 +124,7 @@ fn a_query_ends_at_its_deadline_and_later_replies_are_dropped() {
 #[test]
 fn a_crashed_member_is_silent_but_a_bare_node_is_not() {
     let mut cluster = Cluster::new(4);
-    cluster.with(2, |_, node, now| node.set_metadata(now, br#"{"v":1,"n":"bare"}"#)).unwrap();
+    cluster.with(2, |_, node, now| node.set_profile(now, br#"{"v":1,"n":"bare"}"#)).unwrap();
     cluster.run(5 * S);
     let crashed = cluster.world.id(1);
     cluster.world.crash(1);

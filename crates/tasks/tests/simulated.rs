@@ -209,7 +209,7 @@ fn a_member_without_an_inbox_for_tasks_is_passed_over() {
     cluster.with(0, |_, node, _| node.close_port(gossip_core::reserved::port::TASKS));
     cluster.run(5 * S);
     // A node on a bare adapter has none of a member's metadata.
-    cluster.with(0, |_, node, now| node.set_metadata(now, b"")).unwrap();
+    cluster.with(0, |_, node, now| node.set_profile(now, b"")).unwrap();
     cluster.run(2 * S);
     for wait in [15 * S, S] {
         let job = cluster.submit(1, S);

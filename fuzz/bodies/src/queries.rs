@@ -63,7 +63,7 @@ pub fn queries(bytes: &[u8]) {
             2 => network.run(DELAY * 4 * u32::from(input.byte())),
             3 if input.escape() => _ = Workload::decode(input.bytes(255)),
             3 => publish_opinions(&mut network, &mut input),
-            4 => _ = network.hosts[LIAR].member.node.set_metadata(now, metadata(&mut input).as_bytes()),
+            4 => _ = network.hosts[LIAR].member.node.set_profile(now, metadata(&mut input).as_bytes()),
             _ => send(&mut network, number, &mut input),
         }
         network.run(DELAY);

@@ -24,9 +24,14 @@ pub(crate) fn split(metadata: &[u8]) -> (&[u8], &[u8]) {
     if read(metadata).is_none() {
         return (&[], metadata);
     }
-    match metadata.iter().position(|byte| *byte == 0) {
-        Some(end) => (&metadata[..end], &metadata[end + 1..]),
-        None => (metadata, &[]),
+    split_at(metadata, metadata.iter().position(|byte| *byte == 0).unwrap_or(metadata.len()))
+}
+
+/// Like [`split`], for an object whose length is known.
+pub(crate) fn split_at(metadata: &[u8], object_len: usize) -> (&[u8], &[u8]) {
+    match metadata.split_at_checked(object_len) {
+        Some((object @ [_, ..], rest)) => (object, rest.get(1..).unwrap_or_default()),
+        _ => (&[], metadata),
     }
 }
 
@@ -36,9 +41,11 @@ pub(crate) fn join(object: &[u8], application: &[u8]) -> Vec<u8> {
     [object, separator, application].concat()
 }
 
-/// Returns the JSON object for a name, or `None` if the name is invalid.
-pub(crate) fn object(name: &str) -> Option<Vec<u8>> {
-    is_valid(name).then(|| [PREFIX, name.as_bytes(), SUFFIX].concat())
+/// Returns a JSON object with this name and the other fields of `object`, which may be empty. Returns `None` if the
+/// name is invalid.
+pub(crate) fn with_name(object: &[u8], name: &str) -> Option<Vec<u8>> {
+    let rest = read(object).map_or(SUFFIX, |old| &object[PREFIX.len() + old.len()..]);
+    is_valid(name).then(|| [PREFIX, name.as_bytes(), rest].concat())
 }
 
 #[cfg(test)]
@@ -47,7 +54,7 @@ mod tests {
 
     #[test]
     fn name_can_be_followed_by_arbitrary_bytes() {
-        let metadata = join(&object("web-1").unwrap(), b"\0\"\xff");
+        let metadata = join(&with_name(b"", "web-1").unwrap(), b"\0\"\xff");
         assert_eq!(metadata, b"{\"v\":1,\"n\":\"web-1\"}\0\0\"\xff");
         assert_eq!(read(&metadata), Some("web-1"));
         assert_eq!(split(&metadata).1, b"\0\"\xff");

@@ -55,7 +55,7 @@ fn tasks_that_nobody_may_take_block_no_others_and_follow_a_change_of_tags() {
     cluster.run(S);
     assert!(!cluster.open.contains(&plain) && cluster.run_of(tagged).unwrap().worker == 2 && cluster.runs.len() == 2);
     let profile = gossip_member::Profile::new("n1", only(9).tags).unwrap().encode(512).unwrap();
-    cluster.with(1, |_, node, now| node.set_metadata(now, &profile).unwrap());
+    cluster.with(1, |_, node, now| node.set_profile(now, &profile).unwrap());
     cluster.finish();
     assert!(stuck.iter().all(|id| cluster.run_of(*id).unwrap().worker == 1));
 }
