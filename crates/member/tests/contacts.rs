@@ -123,15 +123,26 @@ impl Application<(), ContactLayer> for Cluster {
 }
 
 #[test]
-fn a_name_that_appears_late_is_joined_and_then_needs_no_timer() {
+fn a_name_that_appears_late_is_joined_and_then_still_resolved() {
     let mut cluster = Cluster::new(&[("seed", &[]), ("me", &[1])], &[1, 2]);
     cluster.run(20 * S);
     assert_eq!(cluster.troubles(), [("seed".into(), ContactFault::Unresolved("no such name".into()), true)]);
     assert!(cluster.lookups <= 14, "{} look-ups", cluster.lookups);
     cluster.names.insert("seed", vec![1, 2]);
     cluster.run(31 * S);
+    assert_eq!((cluster.live(), cluster.troubles()), (2, vec![]));
+
+    let before = cluster.lookups;
+    cluster.run(120 * S);
+    assert!((1..=8).contains(&(cluster.lookups - before)), "{} lookups", cluster.lookups - before);
+}
+
+#[test]
+fn a_literal_address_needs_no_timer_once_it_is_a_member() {
+    let mut cluster = Cluster::new(&[("192.0.2.2:7946", &[2])], &[1, 2]);
+    cluster.run(5 * S);
     let timeout = cluster.with(1, |contacts, _, _| contacts.poll_timeout());
-    assert_eq!((cluster.live(), cluster.troubles(), timeout), (2, vec![], None));
+    assert_eq!((cluster.live(), timeout), (2, None));
 }
 
 #[test]

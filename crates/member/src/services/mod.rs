@@ -369,7 +369,7 @@ impl<P: Peer> Layer<P> for Services<P> {
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         let due = self.layers().filter(|layer| layer.poll_timeout().is_some_and(|at| at <= now));
         due.for_each(|layer| layer.handle_timeout(node, now));
-        if self.contacts.next_timeout().is_some_and(|at| at <= now) {
+        if self.contacts.poll_timeout().is_some_and(|at| at <= now) {
             self.contacts.handle_timeout(node, now);
         }
         #[cfg(feature = "committee")]
@@ -400,7 +400,7 @@ impl<P: Peer> Layer<P> for Services<P> {
             Layer::<P>::poll_timeout(&self.tasks),
             Layer::<P>::poll_timeout(&self.queries),
             Layer::<P>::poll_timeout(&self.reach),
-            self.contacts.next_timeout(),
+            self.contacts.poll_timeout(),
             #[cfg(feature = "committee")]
             self.seats.poll_timeout(),
             self.lifecycle_timeout(),

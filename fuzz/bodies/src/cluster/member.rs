@@ -171,7 +171,7 @@ impl Member {
             assert!(!trouble.to_string().is_empty() && !trouble.reason.hint().is_empty());
         }
         assert!(contacts.silent().count() <= contacts.names().count());
-        _ = (contacts.has_missing(), contacts.poll_timeout(), contacts.next_timeout(), readiness.poll_timeout());
+        _ = (contacts.has_missing(), contacts.poll_timeout(), readiness.poll_timeout());
         _ = (readiness.is_ready(), readiness.is_arriving(), readiness.is_copying(), readiness.knows_cluster());
         _ = (readiness.is_stranded(), readiness.has_failed(self.node(), now), readiness.has_heard(Heard::All));
     }
