@@ -84,9 +84,9 @@ fn many_keys_share_a_sync_and_survive_a_crash() {
 fn a_key_of_a_run_ends_with_a_leave_and_no_backup_has_it() {
     Network::run(6, async |net| {
         let [a, b] = net.start(["a", "b"]).await?;
-        assert_eq!(a.map::<u16>("port/").set_for_run("web", 80).await.unwrap_err().kind, ErrorKind::Invalid);
-        a.map::<u16>("port/").owned_by(a.id()).set_for_run("web", 80).await?;
+        a.map::<u16>("port/").set_for_run("web", 80).await?;
         let seen = b.map::<u16>("port/").owned_by(a.id());
+        assert_eq!(seen.set_for_run("web", 81).await.unwrap_err().kind, ErrorKind::Invalid);
         net.until(|| seen.get("web") == Ok(Some(80))).await;
         assert_eq!(a.save_snapshot().await?.shared, []);
 
