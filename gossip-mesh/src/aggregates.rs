@@ -75,5 +75,5 @@ fn refused(name: &str, error: AggregateError) -> Error {
         AggregateError::OtherType => ErrorKind::Conflict,
         _ => ErrorKind::Invalid,
     };
-    Error::new(kind, format!("the aggregate {name:?}: {error}")).with_source(error)
+    Error::new(kind, format!("the aggregate {name:?}: {error}"))
 }

@@ -384,9 +384,7 @@ impl Wishes {
         config.cluster = self.cluster.take().unwrap_or_else(|| config.cluster.clone());
         config.transport.stream =
             config.transport.stream.or(Some(TransportConfig::FRAME)).filter(|_| self.has_stream_lane);
-        config
-            .validate()
-            .map_err(|error| Error::invalid(format!("invalid configuration: {error}")).with_source(error))?;
+        config.validate().map_err(|error| Error::invalid(format!("invalid configuration: {error}")))?;
         Profile::new(&self.name, self.tags.clone()).map_err(Error::of_profile)?;
         #[cfg(feature = "encryption")]
         self.secrets.check()?;

@@ -46,12 +46,12 @@ fn to_json<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> Resu
 impl<T> Codec<T> {
     /// Writes a value. `subject` names it in an error.
     pub(crate) fn encode(self, value: &T, subject: impl FnOnce() -> String) -> Result<Bytes> {
-        (self.encode)(value).map_err(|error| Error::invalid(format!("{}: {error}", subject())).with_source(error))
+        (self.encode)(value).map_err(|error| Error::invalid(format!("{}: {error}", subject())))
     }
 
     /// Reads a value. `subject` names its place in an error.
     pub(crate) fn decode(self, bytes: Bytes, subject: impl FnOnce() -> String) -> Result<T> {
-        (self.decode)(bytes).map_err(|error| other_type(&subject(), &error).with_source(error))
+        (self.decode)(bytes).map_err(|error| other_type(&subject(), &error))
     }
 }
 

@@ -15,6 +15,9 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// An error with a machine-readable kind, a human-readable message and an optional hint.
+///
+/// The message always gives the reason. [`source`](std::error::Error::source) returns only a cause whose text is not
+/// in the message, such as the system's error for a port that is in use.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Error {
@@ -117,15 +120,10 @@ impl Error {
         Self { kind, message: message.to_string(), hint: None, cause: None, key: None, source: Source(None) }
     }
 
-    /// Sets the underlying error that caused this one.
+    /// Sets the underlying error that caused this one. The message should not repeat its text.
     #[must_use]
     pub fn with_source(self, source: impl Into<BoxError>) -> Self {
         Self { source: Source(Some(source.into().into())), ..self }
-    }
-
-    /// Creates an error with the message of its source.
-    pub(crate) fn of(kind: ErrorKind, source: impl std::error::Error + Send + Sync + 'static) -> Self {
-        Self::new(kind, &source).with_source(source)
     }
 
     /// Sets the hint.
@@ -165,7 +163,7 @@ impl Error {
     }
 
     pub(crate) fn of_profile(error: ProfileError) -> Self {
-        Self::invalid(&error.message).hint(error.hint).with_source(error)
+        Self::invalid(error.message).hint(error.hint)
     }
 
     pub(crate) fn of_mismatch(mismatch: KeyMismatch) -> Self {
@@ -174,7 +172,7 @@ impl Error {
             _ => (Cause::UnrelatedKey, "if the member has missed a whole key rotation, or should move its data"),
         };
         let hint = format!("use the keyring or invite of its own cluster; {exception}, start it once with `.force()`");
-        Self::of(ErrorKind::Invalid, mismatch).hint(hint).caused_by(cause)
+        Self::invalid(mismatch).hint(hint).caused_by(cause)
     }
 
     pub(crate) fn of_key(key: &str, error: KvError) -> Self {
@@ -189,7 +187,7 @@ impl Error {
             KvError::Incomplete => ErrorKind::Incomplete,
             _ => ErrorKind::Invalid,
         };
-        let refusal = Self::new(kind, format!("the key {key:?}: {error}")).with_source(error);
+        let refusal = Self::new(kind, format!("the key {key:?}: {error}"));
         if error == KvError::HasTtl {
             return refusal.hint("call `add_for` with a new TTL, or with `WriteOptions::NEVER` to remove the TTL");
         }
@@ -197,15 +195,14 @@ impl Error {
     }
 
     pub(crate) fn of_broadcast(message: impl Display, error: BroadcastError) -> Self {
-        let refusal = match error {
+        match error {
             BroadcastError::Busy { .. } => Self::new(ErrorKind::Busy, message).hint("try again shortly"),
             BroadcastError::Disabled => {
                 Self::new(ErrorKind::Other, message).hint("set broadcast.enabled in the configuration")
             }
             BroadcastError::Leaving => Self::new(ErrorKind::Stopped, message),
             _ => Self::invalid(message),
-        };
-        refusal.with_source(error)
+        }
     }
 }
 
@@ -219,7 +216,8 @@ impl Display for Error {
 /// A sentence, because `main` and `unwrap` print this form.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {self}", self.kind)
+        write!(f, "{:?}: {self}", self.kind)?;
+        self.source.0.iter().try_for_each(|source| write!(f, ": {source}"))
     }
 }
 

@@ -16,7 +16,7 @@ async fn errors_have_a_source_and_name_no_flag() -> Result<(), BoxError> {
     let a = member("a").start().await?;
 
     let taken = Mesh::builder("b").bind(a.local_addr()).start().await.unwrap_err();
-    let system = taken.source().and_then(|source| source.source()?.downcast_ref::<io::Error>());
+    let system = taken.source().and_then(|source| source.downcast_ref::<io::Error>());
     assert_eq!(system.map(io::Error::kind), Some(io::ErrorKind::AddrInUse));
 
     let in_use = member("a").start().await.unwrap_err();
@@ -27,6 +27,37 @@ async fn errors_have_a_source_and_name_no_flag() -> Result<(), BoxError> {
         [(in_use, Cause::DirectoryInUse), (other_name, Cause::OtherName), (no_keyring, Cause::NoKeyring)]
     {
         assert!(error.cause == Some(cause) && !error.to_string().contains("--"), "{error}");
+    }
+    Ok(())
+}
+
+/// Formats an error and its sources, as error reporters do.
+fn report(error: &(dyn std::error::Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |&error| error.source());
+    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
+
+#[tokio::test]
+async fn each_cause_is_printed_exactly_once() -> Result<(), BoxError> {
+    let folder = tempfile::tempdir()?;
+    let member = |name| Mesh::builder(name).bind("127.0.0.1:0").data_dir(folder.path());
+    let a = member("a").start().await?;
+    a.keys("").set("text", gossip_mesh::Bytes::from("x")).await?;
+    let in_use = std::net::UdpSocket::bind(a.local_addr()).unwrap_err().to_string();
+    let not_json = serde_json::from_str::<u8>("x").unwrap_err().to_string();
+    let reserved = gossip_mesh::node::kv::KvError::ReservedKey.to_string();
+
+    for (error, cause) in [
+        (Mesh::builder("b").bind(a.local_addr()).start().await.unwrap_err(), &*in_use),
+        (member("a").start().await.unwrap_err(), "uses the data"),
+        (member("a b").start().await.unwrap_err(), "contains ' '"),
+        (a.map::<u8>("").get("text").unwrap_err(), &*not_json),
+        (a.map::<u8>("").set("@x", 1).await.unwrap_err(), &*reserved),
+    ] {
+        // `main` and `unwrap` print the `Debug` form.
+        for text in [report(&error), format!("{error:?}")] {
+            assert_eq!(text.matches(cause).count(), 1, "{text}");
+        }
     }
     Ok(())
 }

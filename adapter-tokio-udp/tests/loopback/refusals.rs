@@ -3,7 +3,7 @@
 use std::error::Error as _;
 use std::io;
 
-use gossip_adapter_tokio_udp::{BindError, bind};
+use gossip_adapter_tokio_udp::{BindError, CommandError, JoinFailure, SendFailure, SnapshotError, bind};
 
 use super::support::{any_port, options, start};
 
@@ -15,6 +15,31 @@ async fn a_port_in_use_is_named() {
     assert_eq!((bind, source.kind()), (first.local_addr(), io::ErrorKind::AddrInUse));
     assert!(error.to_string().contains(&first.local_addr().to_string()), "{error}");
     assert!(error.source().is_some());
+}
+
+#[test]
+fn each_cause_is_printed_exactly_once() {
+    fn check(error: &(dyn std::error::Error + 'static), cause: &dyn ToString) {
+        let chain = std::iter::successors(Some(error), |&error| error.source());
+        let report = chain.map(ToString::to_string).collect::<Vec<_>>().join(": ");
+        assert_eq!(report.matches(&cause.to_string()).count(), 1, "{report}");
+    }
+
+    let bind = any_port();
+    for kind in [io::ErrorKind::AddrInUse, io::ErrorKind::PermissionDenied, io::ErrorKind::Other] {
+        let source = || io::Error::new(kind, "the cause");
+        for error in [
+            BindError::Socket { bind, source: source() },
+            BindError::Listener { bind, source: source() },
+            BindError::NoRuntime { source: source() },
+        ] {
+            check(&error, &source());
+            assert_eq!(format!("{error:?}").matches("the cause").count(), 1, "{error:?}");
+        }
+    }
+    check(&BindError::Snapshot(SnapshotError::Damaged), &SnapshotError::Damaged);
+    check(&JoinFailure::Command(CommandError::Leaving), &CommandError::Leaving);
+    check(&SendFailure::Command(CommandError::Leaving), &CommandError::Leaving);
 }
 
 #[tokio::test]

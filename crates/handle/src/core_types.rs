@@ -1,6 +1,7 @@
-//! The types of `gossip-core` that the methods of [`Handle`](crate::Handle) take and return, such as their errors.
+//! The types of `gossip-core` that the methods of [`Handle`](crate::Handle) take and return.
 //!
-//! Every adapter re-exports this module, so a program can name these types without depending on the core.
+//! Every adapter re-exports this module, so a program can name these types without depending on the core. The
+//! errors are also at the adapter's root.
 
 #[doc(no_inline)]
 pub use gossip_core::broadcast::{BroadcastError, Class, Coverage, Delivery, MessageId, SendOptions};

@@ -93,15 +93,7 @@ impl fmt::Display for SendFailure {
     }
 }
 
-impl std::error::Error for SendFailure {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Command(error) => Some(error),
-            Self::Undelivered(reason) => Some(reason),
-            Self::Closed | Self::Missed => None,
-        }
-    }
-}
+impl std::error::Error for SendFailure {}
 
 /// The messages in transit. There are at most `direct.max_pending`, because the node reports an outcome for each.
 #[derive(Debug, Default)]

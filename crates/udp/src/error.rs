@@ -7,6 +7,9 @@ use gossip_core::{ConfigError, SnapshotError};
 
 const NEEDS_FEATURE: &str = if cfg!(feature = "sealed") { "" } else { " and the `sealed` feature" };
 
+/// "Too many open files" on Unix. `io::ErrorKind` has no name for it.
+const EMFILE: i32 = 24;
+
 /// The reason why an adapter's `bind` failed. Nothing was started.
 #[non_exhaustive]
 pub enum BindError {
@@ -97,11 +100,9 @@ impl fmt::Display for BindError {
             Self::AdvertiseInvalid { advertise } => {
                 write!(f, "cannot advertise {advertise}: it is not a valid destination; use an address of this machine")
             }
-            Self::Socket { bind, source } => {
-                write!(f, "cannot bind {bind}: {source}{}", hint(source))
-            }
+            Self::Socket { bind, source } => write!(f, "cannot bind {bind}: {}", reason(source)),
             Self::Listener { bind, source } => {
-                write!(f, "cannot listen at TCP {bind} for the stream lane: {source}{}", hint(source))?;
+                write!(f, "cannot listen at TCP {bind} for the stream lane: {}", reason(source))?;
                 f.write_str(if source.kind() == io::ErrorKind::AddrInUse {
                     ", or run without a stream lane"
                 } else {
@@ -116,37 +117,39 @@ impl fmt::Display for BindError {
 /// A sentence, because `main` and `unwrap` print this form.
 impl fmt::Debug for BindError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
+        write!(f, "{self}")?;
+        error::Error::source(self).map_or(Ok(()), |source| write!(f, ": {source}"))
     }
 }
 
-fn hint(error: &io::Error) -> &'static str {
-    match error.kind() {
+/// Returns advice for a common error, and otherwise the system's own description.
+fn reason(error: &io::Error) -> String {
+    advice(error).map_or_else(|| error.to_string(), String::from)
+}
+
+fn advice(error: &io::Error) -> Option<&'static str> {
+    Some(match error.kind() {
         io::ErrorKind::AddrInUse => {
-            "; the port is in use by another process: choose a different one, or 0 for any free port"
+            "the port is in use by another process: choose a different one, or 0 for any free port"
         }
-        io::ErrorKind::AddrNotAvailable => "; the address is not one of this machine's addresses",
+        io::ErrorKind::AddrNotAvailable => "the address is not one of this machine's addresses",
         io::ErrorKind::PermissionDenied if cfg!(windows) => {
-            "; Windows may have reserved this port: choose another one, or 0 for any free port"
+            "Windows may have reserved this port: choose another one, or 0 for any free port"
         }
-        io::ErrorKind::PermissionDenied => "; ports below 1024 require elevated privileges",
-        _ => "",
-    }
+        io::ErrorKind::PermissionDenied => "access was refused; ports below 1024 require elevated privileges",
+        _ if cfg!(unix) && error.raw_os_error() == Some(EMFILE) => {
+            "raise the limit on open files, for example with `ulimit -n 8192`"
+        }
+        _ => return None,
+    })
 }
 
 impl error::Error for BindError {
+    /// Returns the system's error if the message has advice instead of its text. All other causes are in the message.
     fn source(&self) -> Option<&(dyn error::Error + 'static)> {
         match self {
-            Self::Config(error) => Some(error),
-            Self::Snapshot(source) | Self::Journal { source, .. } => Some(source),
-            Self::Socket { source, .. } | Self::Listener { source, .. } | Self::NoRuntime { source } => Some(source),
-            #[cfg(feature = "access")]
-            Self::Access(_) => None,
-            Self::KeyPair
-            | Self::Name { .. }
-            | Self::KeyNeeded { .. }
-            | Self::AdvertiseNeeded { .. }
-            | Self::AdvertiseInvalid { .. } => None,
+            Self::Socket { source, .. } | Self::Listener { source, .. } if advice(source).is_some() => Some(source),
+            _ => None,
         }
     }
 }

@@ -58,9 +58,7 @@ impl Files {
         let results = gossip_store::Results::new(folder);
         let (committee, logged) = Log::open(folder).map_err(failure)?;
         let before = Seen::read(folder).map_err(|error| {
-            Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", folder.display()))
-                .hint(CHECK_OWNER)
-                .with_source(error)
+            Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", folder.display())).hint(CHECK_OWNER)
         })?;
         let seen = Some(SeenFile { folder: folder.into(), before, file: None, has_failed: false });
         let read = |batch: gossip_store::Batch| Batch { stamp: batch.generation, bytes: batch.writes };
@@ -136,7 +134,7 @@ impl Files {
 
     #[cfg(feature = "encryption")]
     pub(crate) fn write_access(&self, bytes: &[u8]) -> Result<()> {
-        gossip_store::atomic::write(&self.folder, ACCESS, bytes).map_err(|error| Error::of(ErrorKind::Disk, error))
+        gossip_store::atomic::write(&self.folder, ACCESS, bytes).map_err(|error| Error::new(ErrorKind::Disk, error))
     }
 
     pub(crate) fn take_seen(&mut self) -> Option<SeenFile> {
@@ -269,7 +267,7 @@ fn failure(error: gossip_store::Error) -> Error {
         gossip_store::ErrorKind::InUse => (ErrorKind::Disk, Some(Cause::DirectoryInUse)),
         _ => (ErrorKind::Disk, None),
     };
-    Error { hint: error.hint.clone(), cause, ..Error::of(kind, error) }
+    Error { hint: error.hint.clone(), cause, ..Error::new(kind, error) }
 }
 
 fn entries(batches: Vec<Batch>) -> Vec<gossip_store::Batch> {

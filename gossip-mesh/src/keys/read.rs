@@ -1,7 +1,6 @@
 //! Local reads that do not mistake a key that the member has not received for one that does not exist.
 
 use gossip_core::Node;
-use gossip_core::kv::KvError;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
@@ -25,5 +24,4 @@ impl<P: Address> Mesh<P> {
 pub(super) fn incomplete() -> Error {
     Error::new(ErrorKind::Incomplete, "this member has not joined yet, so it may be missing keys")
         .hint("await `Mesh::ready`; `Mesh::problems` shows what it is waiting for")
-        .with_source(KvError::Incomplete)
 }
