@@ -60,7 +60,7 @@ pub(crate) struct Shared<P: Address> {
     #[cfg(feature = "tasks")]
     pub(crate) read_budget: crate::tasks::ReadBudget,
     #[cfg(feature = "committee")]
-    pub(crate) committee: gossip_committee_handle::CommitteeHandle<P>,
+    pub(crate) committee: crate::committee::CommitteeHandle<P>,
     #[cfg(feature = "committee")]
     pub(crate) agreed_watchers: crate::committee::Watchers,
 }
@@ -88,14 +88,8 @@ impl<P: Address> Shared<P> {
         runtime: Executor,
     ) -> Self {
         #[cfg(feature = "committee")]
-        let committee = {
-            let services = services.clone();
-            gossip_committee_handle::CommitteeHandle::hosted_with_clock(
-                move |f| services.with(|services, node, now| f(services.committee(), node, now)),
-                runtime.lease_clock(),
-            )
-            .cooperating(handle.coop())
-        };
+        let committee =
+            crate::committee::CommitteeHandle::new(services.clone(), handle.coop().clone(), runtime.lease_clock());
         let seen_file = files.as_mut().and_then(Files::take_seen);
         if !matches!(&seen_file, Some(file) if file.was_member()) {
             // A new member delivers older messages only to readers of the history.

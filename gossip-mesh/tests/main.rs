@@ -3,6 +3,7 @@
 mod agreed;
 mod cold_starts;
 mod committee;
+mod committee_handle;
 mod draining;
 mod errors;
 mod habits;

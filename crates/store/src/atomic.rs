@@ -106,7 +106,7 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
 }
 
 /// Durably creates a directory and any missing parents. On Unix, only the owner can access them.
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 pub fn create_folder(folder: &Path) -> io::Result<()> {
     let new: Vec<_> = folder.ancestors().take_while(|folder| !folder.exists()).collect();
     crate::system::create_folders(folder)?;

@@ -1,38 +1,37 @@
 #![doc = include_str!("../README.md")]
-#![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod atomic;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 mod data_dir;
 mod error;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 mod identity;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 pub mod inbox;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 mod journal;
 mod log;
 mod mark;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 mod migration;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 mod part;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 mod presence;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 pub mod report;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 mod results;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 mod seen;
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 #[cfg_attr(unix, path = "system_unix.rs")]
 #[cfg_attr(windows, path = "system_windows.rs")]
 mod system;
 
 pub use error::{Error, ErrorKind};
 pub use log::{Log, Logged};
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 pub use {
     data_dir::{DataDir, Start},
     journal::{Batch, Journal},
@@ -41,7 +40,7 @@ pub use {
     seen::Seen,
 };
 
-#[cfg(all(any(unix, windows), feature = "data-dir"))]
+#[cfg(any(unix, windows))]
 fn checksum(pieces: &[&[u8]]) -> [u8; 8] {
     let mut sum = gossip_core::SnapshotSum::default();
     pieces.iter().for_each(|piece| sum.add(piece));

@@ -14,11 +14,10 @@ use std::time::Duration;
 
 use futures_lite::future::or;
 use gossip_committee::registry::{Kind, Name, Registry};
-use gossip_committee_handle::{Changes, Claim};
 use gossip_core::NodeId;
 use gossip_member::Profile;
 
-use super::{COMMITTEE_TIMEOUT, Committee};
+use super::{COMMITTEE_TIMEOUT, Changes, Claim, Committee};
 use crate::error::Result;
 use crate::mesh::Mesh;
 use crate::subscription::{Source, Subscription};

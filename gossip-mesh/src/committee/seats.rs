@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use futures_lite::future::or;
 use gossip_committee::Refused;
-use gossip_committee_handle::Error as Refusal;
 use gossip_core::{Node, NodeId};
 use gossip_member::{Profile, Services};
 
-use super::{COMMITTEE_TIMEOUT, Committee, Faults, Growth, Mode, not_joined, to_mesh_error};
+use super::{COMMITTEE_TIMEOUT, Committee, CommitteeError, Faults, Growth, Mode, not_joined, to_mesh_error};
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
@@ -231,7 +230,7 @@ impl<P: Address> Committee<P> {
         self.shared.runtime.cooperate().await;
         while !self.shared.services.with(|services, node, _| holds(services, node)) {
             if self.shared.handle.is_closed() {
-                return Err(self.to_error(Refusal::Stopped));
+                return Err(self.to_error(CommitteeError::Stopped));
             }
             self.shared.runtime.sleep(POLL_PAUSE).await;
         }

@@ -11,7 +11,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::transport::Address;
 
 impl<P: Address> Committee<P> {
-    /// Chooses voters for [`propose_to`](gossip_committee_handle::CommitteeHandle::propose_to): the members with these
+    /// Chooses voters for [`propose_to`](super::CommitteeHandle::propose_to): the members with these
     /// names or ids, and the live members that have all these tags. If neither is given, the committee's members are
     /// the voters.
     ///

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use gossip_api::current::{ClaimLine, ClaimLock, Locks, millis};
 use gossip_committee::registry::{Kind, Lock, Name};
-use gossip_committee_handle::{Claim, Held};
 use gossip_core::Members;
+use gossip_mesh::committee::{Claim, Held};
 use gossip_mesh::committee::{Committee, TIME_TO_STOP};
 use hyper::body::Bytes;
 use tokio::time::Instant;
@@ -89,7 +89,7 @@ async fn report(
         (false, Kind::Role) => Duration::ZERO,
     };
     let mut changes = committee.changes();
-    let now = || Instant::now() + gossip_committee_handle::suspended();
+    let now = || Instant::now() + gossip_handle::suspended();
     let (mut told, mut written) = (None, now());
     let mut queue = None;
     loop {

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use gossip_api::current::{self as api, Waiter};
 use gossip_committee::registry::{ClaimId, Kind, Lock, Name};
-use gossip_committee_handle::Claim;
 use gossip_core::{Members, NodeId};
+use gossip_mesh::committee::Claim;
 use gossip_mesh::committee::Committee;
 use hyper::body::Bytes;
 

@@ -1,35 +1,33 @@
 //! State shared by all clones of a handle: access to the committee client, and the callers waiting for its events.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use gossip_committee::registry::{Client, ClientNews, Held, LEASE_MS, Reply};
 use gossip_committee::{Answer, Refused, Ticket};
 use gossip_core::{Instant, Node, NodeId, Peer};
-use gossip_handle::Coop;
+use gossip_handle::{Attached, Coop, suspended};
+use gossip_member::Services;
 use tokio::sync::{oneshot, watch};
 
-use crate::claim::{Lease, State};
-use crate::clock::LeaseClock;
-use crate::error::Error;
-use crate::suspended;
+use super::claim::{Lease, State};
+use super::error::CommitteeError;
+use crate::executor::LeaseClock;
 
 /// While the last reported lease has this much time left, extensions are not reported until the next
 /// [`ClientNews::Holding`]. Every claim and release extends the lease, and would otherwise wake all holders.
 const AMPLE_LEASE: Duration = Duration::from_millis(LEASE_MS * 4 / 5);
 
-type Host<P> = dyn Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync;
-type Outcome = Result<Answer<Reply>, Error>;
+type Outcome = Result<Answer<Reply>, CommitteeError>;
 
-pub(crate) struct Shared<P: Peer> {
-    host: Box<Host<P>>,
-    pub(crate) clock: Box<dyn LeaseClock>,
-    pub(crate) me: NodeId,
-    /// Unset if the host has not provided one.
-    pub(crate) coop: OnceLock<Coop>,
+pub(super) struct Shared<P: Peer> {
+    services: Attached<P, Services<P>>,
+    pub(super) clock: LeaseClock,
+    pub(super) me: NodeId,
+    pub(super) coop: Coop,
     /// Changes with each decision. False once the handle is closed.
-    pub(crate) changed: watch::Sender<bool>,
+    pub(super) changed: watch::Sender<bool>,
     /// Locked before the client, so that a caller is registered before its reply arrives. `None` once closed.
     callers: Mutex<Option<Callers>>,
     /// The total suspend time already reported to the client. Locked after the client.
@@ -37,58 +35,67 @@ pub(crate) struct Shared<P: Peer> {
 }
 
 #[derive(Default)]
-pub(crate) struct Callers {
+pub(super) struct Callers {
     answers: HashMap<Ticket, oneshot::Sender<Outcome>>,
-    pub(crate) claims: HashMap<u64, watch::Sender<State>>,
+    pub(super) claims: HashMap<u64, watch::Sender<State>>,
     /// The lease expiry that was last reported to all claims.
     known_lease_end: Option<Instant>,
 }
 
 impl Callers {
     /// Waits for the answer to a ticket.
-    pub(crate) fn answer(&mut self, ticket: Ticket) -> impl Future<Output = Outcome> + use<> {
+    pub(super) fn answer(&mut self, ticket: Ticket) -> impl Future<Output = Outcome> + use<> {
         let (to, answer) = oneshot::channel();
         self.answers.insert(ticket, to);
-        async { answer.await.unwrap_or(Err(Error::Stopped)) }
+        async { answer.await.unwrap_or(Err(CommitteeError::Stopped)) }
     }
 }
 
 impl<P: Peer> Shared<P> {
-    pub(crate) fn new(host: Box<Host<P>>, clock: Box<dyn LeaseClock>) -> Self {
-        let mut me = NodeId::from_bytes([0; 16]);
-        host(&mut |_, node, _| me = node.identity().id);
-        let (callers, told) = (Mutex::new(Some(Callers::default())), Mutex::new(suspended()));
-        Self { host, clock, me, coop: OnceLock::new(), changed: watch::Sender::new(true), callers, told }
+    pub(super) fn new(services: Attached<P, Services<P>>, coop: Coop, clock: LeaseClock) -> Self {
+        Self {
+            me: services.with(|_, node, _| node.identity().id),
+            services,
+            clock,
+            coop,
+            changed: watch::Sender::new(true),
+            callers: Mutex::new(Some(Callers::default())),
+            told: Mutex::new(suspended()),
+        }
     }
 
-    pub(crate) fn with<R>(&self, f: impl FnOnce(&mut Client, &mut Node<P>, Instant) -> R) -> R {
-        let (mut f, mut result) = (Some(f), None);
-        (self.host)(&mut |client, node, now| {
-            let total = suspended();
-            let time = total.saturating_sub(std::mem::replace(&mut lock(&self.told), total));
-            if !time.is_zero() {
-                client.suspended(now, time);
-            }
-            result = f.take().map(|f| f(client, node, now));
-        });
-        result.expect("the host calls its argument")
+    pub(super) fn with<R>(&self, f: impl FnOnce(&mut Client, &mut Node<P>, Instant) -> R) -> R {
+        self.services.with(|services, node, now| {
+            let client = services.committee();
+            self.report_suspend(client, now);
+            f(client, node, now)
+        })
+    }
+
+    /// Reports to the client how long the machine was suspended since the last call.
+    fn report_suspend(&self, client: &mut Client, now: Instant) {
+        let total = suspended();
+        let time = total.saturating_sub(std::mem::replace(&mut lock(&self.told), total));
+        if !time.is_zero() {
+            client.suspended(now, time);
+        }
     }
 
     /// Like [`Self::with`], for calls whose result arrives later as an event.
-    pub(crate) fn call<R>(
+    pub(super) fn call<R>(
         &self,
         f: impl FnOnce(&mut Callers, &mut Client, &mut Node<P>, Instant) -> Result<R, Refused>,
-    ) -> Result<R, Error> {
+    ) -> Result<R, CommitteeError> {
         let mut callers = lock(&self.callers);
-        let callers = callers.as_mut().ok_or(Error::Stopped)?;
+        let callers = callers.as_mut().ok_or(CommitteeError::Stopped)?;
         Ok(self.with(|client, node, now| f(callers, client, node, now))?)
     }
 
-    pub(crate) fn deliver(&self, news: ClientNews) {
+    pub(super) fn deliver(&self, news: ClientNews) {
         let mut callers = lock(&self.callers);
         let Some(callers) = callers.as_mut() else { return };
         let (ticket, outcome) = match news {
-            ClientNews::Answer { ticket, answer } => (ticket, answer.ok_or(Error::Lost)),
+            ClientNews::Answer { ticket, answer } => (ticket, answer.ok_or(CommitteeError::Lost)),
             ClientNews::Refused { ticket, why } => (ticket, Err(why.into())),
             ClientNews::Claim { number, .. } => {
                 self.refresh(callers, &[number]);
@@ -120,7 +127,7 @@ impl<P: Peer> Shared<P> {
     }
 
     /// Updates the state and lease of one claim.
-    pub(crate) fn refresh_claim(&self, number: u64) {
+    pub(super) fn refresh_claim(&self, number: u64) {
         if let Some(callers) = lock(&self.callers).as_ref() {
             self.refresh(callers, &[number]);
         }
@@ -144,7 +151,7 @@ impl<P: Peer> Shared<P> {
     }
 
     /// Fails all pending calls and ends all claims, because no more events will arrive.
-    pub(crate) fn close(&self) {
+    pub(super) fn close(&self) {
         for to in lock(&self.callers).take().unwrap_or_default().claims.values() {
             to.send_if_modified(|state| state.update(self.clock.now(), Held::Ended, None));
         }

@@ -1,26 +1,29 @@
-//! The async committee handle: startup, status, command submission and seat changes.
+//! The committee's calls without timeouts: status, command submission and seat changes.
+
+mod calls;
+mod claim;
+mod error;
+mod shared;
 
 use std::fmt;
-use std::path::Path;
 use std::sync::Arc;
-use std::thread;
 
 use gossip_committee::registry::{Client, ClientNews, Command, Registry, Reply};
 use gossip_committee::{Answer, Committee, Faults, Mode, Trouble};
 use gossip_core::{Instant, KeyPair, Members, Node, NodeId, Peer};
-use gossip_handle::{Coop, Handle};
-use gossip_store::Log;
+use gossip_handle::{Attached, Coop};
+use gossip_member::Services;
 use tokio::sync::watch;
 
-use crate::clock::{LeaseClock, SystemClock};
-use crate::error::Error;
-use crate::shared::Shared;
-use crate::worker::run;
+pub use self::claim::Claim;
+pub use self::error::CommitteeError;
+use self::shared::Shared;
+use crate::executor::LeaseClock;
 
-/// A member's handle to the cluster's committee. It is cheap to clone, and the committee protocol keeps running as long
-/// as the node does, even if all clones are dropped.
+/// A member's handle to the cluster's committee, which [`Mesh::committee`](crate::Mesh::committee) dereferences to. It
+/// is cheap to clone. Its calls have no timeout, and can be dropped at any point.
 pub struct CommitteeHandle<P: Peer> {
-    pub(crate) shared: Arc<Shared<P>>,
+    shared: Arc<Shared<P>>,
 }
 
 impl<P: Peer> Clone for CommitteeHandle<P> {
@@ -36,69 +39,22 @@ impl<P: Peer> fmt::Debug for CommitteeHandle<P> {
 }
 
 impl<P: Peer> CommitteeHandle<P> {
-    /// Starts the committee protocol on this member, storing its log in `folder`. Without a directory, the member loses
-    /// its seat when it stops, until the other seats readmit it.
-    ///
-    /// # Errors
-    /// [`Error::InUse`]: the node has a committee already. [`Error::Stopped`]: the log cannot be read.
-    pub fn start(handle: &Handle<P>, folder: Option<&Path>) -> Result<Self, Error> {
-        // The log is opened by path later too, when the process may have changed its working directory.
-        let folder = folder.map(|folder| std::path::absolute(folder).unwrap_or_else(|_| folder.into()));
-        let opened = folder.as_deref().map(Log::open).transpose().inspect_err(|error| {
-            tracing::error!("{error}; {}", error.hint.as_deref().unwrap_or_default());
-        });
-        let (log, found) = opened.map_err(|_| Error::Stopped)?.unzip();
-        let (bytes, synced) = found.flatten().map(|found| (found.bytes, found.synced)).unzip();
-        let client = handle.with(|node, now| Client::open(node, now, bytes.as_deref(), synced.unwrap_or(0), None));
-        let client = handle.try_attach(client).map_err(|_| Error::InUse)?;
-        let host = client.clone();
-        let committee = Self::hosted(move |f| host.with(f)).cooperating(handle.coop());
-        let worker = committee.clone();
-        thread::Builder::new()
-            .name("gossip-committee".into())
-            .spawn(move || run(&worker, &client, log))
-            .map_err(|_| Error::Stopped)?;
-        Ok(committee)
-    }
-
-    /// Creates a handle for a program that drives the [`Client`] itself. That program must write the log, pass the
-    /// client's events to [`Self::deliver`], and call [`Self::close`] on shutdown.
-    ///
-    /// `host` must lock the client and the node and call its argument once, even after the node is closed.
-    pub fn hosted(host: impl Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync + 'static) -> Self {
-        Self::hosted_with_clock(host, SystemClock)
-    }
-
-    /// As [`Self::hosted`], for a node that runs in virtual time.
-    pub fn hosted_with_clock(
-        host: impl Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync + 'static,
-        clock: impl LeaseClock,
-    ) -> Self {
-        Self { shared: Arc::new(Shared::new(Box::new(host), Box::new(clock))) }
-    }
-
-    /// Makes calls yield if the node is starved.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn cooperating(self, coop: &Coop) -> Self {
-        self.shared.coop.get_or_init(|| coop.clone());
-        self
+    pub(crate) fn new(services: Attached<P, Services<P>>, coop: Coop, clock: LeaseClock) -> Self {
+        Self { shared: Arc::new(Shared::new(services, coop, clock)) }
     }
 
     /// Every async call that can complete without waiting awaits this first.
-    pub(crate) async fn cooperate(&self) {
-        if let Some(coop) = self.shared.coop.get() {
-            coop.cooperate().await;
-        }
+    async fn cooperate(&self) {
+        self.shared.coop.cooperate().await;
     }
 
-    /// Dispatches an event from a [hosted](Self::hosted) client to waiting callers. The client must not be locked.
-    pub fn deliver(&self, news: ClientNews) {
+    /// Dispatches an event of the client to waiting callers. The node must not be locked.
+    pub(crate) fn deliver(&self, news: ClientNews) {
         self.shared.deliver(news);
     }
 
     /// Fails all pending calls and ends all claims. Their locks are released when the lease expires.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.shared.close();
     }
 
@@ -107,7 +63,8 @@ impl<P: Peer> CommitteeHandle<P> {
         self.with(|layer, _, _| layer.set_key_pair(key));
     }
 
-    /// Locks node and committee, and calls `f` with both and the current time. The rules of [`Handle::with`] apply.
+    /// Locks node and committee, and calls `f` with both and the current time. The rules of
+    /// [`Handle::with`](crate::Handle::with) apply.
     pub fn with<R>(&self, f: impl FnOnce(&mut Committee<Registry>, &mut Node<P>, Instant) -> R) -> R {
         self.with_client(|client, node, now| f(client.committee_mut(), node, now))
     }
@@ -160,8 +117,8 @@ impl<P: Peer> CommitteeHandle<P> {
     /// committee. A member that has just started following catches up first. Cancel safe.
     ///
     /// # Errors
-    /// [`Error::Stopped`].
-    pub async fn known<R>(&self, f: impl Fn(&Registry, &Members<'_, P>) -> R) -> Result<Option<R>, Error> {
+    /// [`CommitteeError::Stopped`].
+    pub async fn known<R>(&self, f: impl Fn(&Registry, &Members<'_, P>) -> R) -> Result<Option<R>, CommitteeError> {
         self.cooperate().await;
         self.follow();
         let mut changes = self.changes();
@@ -173,7 +130,7 @@ impl<P: Peer> CommitteeHandle<P> {
             match known {
                 Some(known) => return Ok(known),
                 None if changes.next().await => {}
-                None => return Err(Error::Stopped),
+                None => return Err(CommitteeError::Stopped),
             }
         }
     }
@@ -182,13 +139,13 @@ impl<P: Peer> CommitteeHandle<P> {
     /// unavailable. Dropping the future does not withdraw the command.
     ///
     /// # Errors
-    /// All but [`Error::Denied`].
-    pub async fn ask(&self, command: &Command) -> Result<Reply, Error> {
+    /// All but [`CommitteeError::Denied`].
+    pub async fn ask(&self, command: &Command) -> Result<Reply, CommitteeError> {
         self.cooperate().await;
         let answer = self.shared.call(|callers, client, node, now| Ok(callers.answer(client.ask(node, now, command)?)));
         match answer?.await? {
             Answer::Machine(reply) => Ok(reply),
-            _ => Err(Error::Version),
+            _ => Err(CommitteeError::Version),
         }
     }
 
@@ -202,7 +159,7 @@ impl<P: Peer> CommitteeHandle<P> {
     /// As [`Self::ask`]. Also [`gossip_committee::Refused::Exists`] if a committee with different members was created
     /// concurrently, and [`gossip_committee::Refused::PartialView`] if this member knows of no committee but its key
     /// replica is incomplete.
-    pub async fn set_members(&self, members: &[NodeId], faults: Faults) -> Result<(), Error> {
+    pub async fn set_members(&self, members: &[NodeId], faults: Faults) -> Result<(), CommitteeError> {
         if self.may_miss_committee() {
             return Err(gossip_committee::Refused::PartialView.into());
         }
@@ -221,7 +178,7 @@ impl<P: Peer> CommitteeHandle<P> {
     /// # Errors
     /// As [`Self::ask`], and [`gossip_committee::Refused::Exists`] if a committee with different members was created
     /// concurrently.
-    pub async fn force_members(&self, members: &[NodeId], faults: Faults) -> Result<(), Error> {
+    pub async fn force_members(&self, members: &[NodeId], faults: Faults) -> Result<(), CommitteeError> {
         // Bootstrapping a single-seat committee needs no communication, so it succeeds even after the node is closed.
         let is_alone = members == [self.shared.me] && !*self.shared.changed.borrow();
         if is_alone && self.with(|layer, node, now| layer.found(node, now, members, faults)).is_ok() {
@@ -236,13 +193,13 @@ impl<P: Peer> CommitteeHandle<P> {
     /// Waits until all these members have a seat. Cancel safe.
     ///
     /// # Errors
-    /// [`Error::Stopped`].
-    pub async fn seated(&self, members: &[NodeId]) -> Result<(), Error> {
+    /// [`CommitteeError::Stopped`].
+    pub async fn seated(&self, members: &[NodeId]) -> Result<(), CommitteeError> {
         self.cooperate().await;
         let mut changes = self.changes();
         while !self.with(|layer, _, _| members.iter().all(|id| layer.seats().contains(id))) {
             if !changes.next().await {
-                return Err(Error::Stopped);
+                return Err(CommitteeError::Stopped);
             }
         }
         Ok(())

@@ -6,26 +6,26 @@ use futures_lite::future::or;
 use gossip_committee::Answer;
 use gossip_committee::registry::{ClaimId, Held, Lock, Name, Reply};
 use gossip_core::Peer;
+use gossip_handle::suspended;
 use tokio::sync::watch;
 
-use crate::error::Error;
-use crate::handle::CommitteeHandle;
-use crate::suspended;
+use super::CommitteeHandle;
+use super::error::CommitteeError;
 
 /// A lease's expiry time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Lease {
+pub(super) struct Lease {
     /// By the node's clock.
-    pub(crate) end: gossip_core::Instant,
+    pub(super) end: gossip_core::Instant,
     /// By the standard library's clock.
-    pub(crate) until: Instant,
+    pub(super) until: Instant,
     /// The value of [`suspended`] when `until` was computed.
-    pub(crate) suspended: Duration,
+    pub(super) suspended: Duration,
 }
 
 /// A copy of a claim's state, which can be read without locking the node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct State {
+pub(super) struct State {
     held: Held,
     lease: Option<Lease>,
 }
@@ -44,7 +44,7 @@ impl State {
     ///
     /// Lease renewals do not wake a waiting claim, because every command from this member renews the lease. An ended
     /// claim is never revived, because its holder may already have stopped.
-    pub(crate) fn update(&mut self, now: Instant, held: Held, lease: Option<Lease>) -> bool {
+    pub(super) fn update(&mut self, now: Instant, held: Held, lease: Option<Lease>) -> bool {
         let held = if self.held(now, suspended()) == Held::Ended { Held::Ended } else { held };
         let lease = lease.filter(|lease| self.lease.is_none_or(|old| old.end != lease.end));
         self.lease = lease.or(self.lease);
@@ -65,8 +65,8 @@ impl<P: Peer> CommitteeHandle<P> {
     /// Requests a lock or a role, and returns once the claim is queued. `note` is a human-readable description.
     ///
     /// # Errors
-    /// As [`Self::ask`]. [`Error::Denied`]: the name or the note is too long, or there are too many claims.
-    pub async fn claim(&self, name: Name, note: String) -> Result<Claim<P>, Error> {
+    /// As [`Self::ask`]. [`CommitteeError::Denied`]: the name or the note is too long, or there are too many claims.
+    pub async fn claim(&self, name: Name, note: String) -> Result<Claim<P>, CommitteeError> {
         let (to, state) = watch::channel(State { held: Held::Waiting, lease: None });
         let (number, answer) = self.shared.call(|callers, client, node, now| {
             let (number, ticket) = client.claim(node, now, name, note)?;
@@ -81,8 +81,8 @@ impl<P: Peer> CommitteeHandle<P> {
                 self.shared.refresh_claim(number);
                 Ok(claim)
             }
-            Answer::Machine(other) => Err(Error::Denied(other)),
-            _ => Err(Error::Version),
+            Answer::Machine(other) => Err(CommitteeError::Denied(other)),
+            _ => Err(CommitteeError::Version),
         }
     }
 }

@@ -5,10 +5,10 @@ use std::fmt;
 use gossip_committee::Refused;
 use gossip_committee::registry::Reply;
 
-/// An error returned by a committee operation.
+/// An error returned by the methods of [`CommitteeHandle`](super::CommitteeHandle).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Error {
+pub enum CommitteeError {
     /// The request was rejected without being submitted to the committee.
     Refused(Refused),
     /// The committee processed the request and denied it with this reply.
@@ -18,19 +18,17 @@ pub enum Error {
     Lost,
     /// Members of the committee have different versions.
     Version,
-    /// Another protocol uses the committee's port.
-    InUse,
-    /// The node or the handle is closed.
+    /// The member has stopped.
     Stopped,
 }
 
-impl From<Refused> for Error {
+impl From<Refused> for CommitteeError {
     fn from(refused: Refused) -> Self {
         Self::Refused(refused)
     }
 }
 
-impl fmt::Display for Error {
+impl fmt::Display for CommitteeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Refused(refused) => return refused.fmt(f),
@@ -42,10 +40,9 @@ impl fmt::Display for Error {
             Self::Denied(_) => "the committee rejected the command as invalid",
             Self::Lost => "the response was lost: this member was disconnected, or a restore replaced the committee",
             Self::Version => "committee members are running different versions",
-            Self::InUse => "another protocol is using the committee's port",
             Self::Stopped => "this member no longer participates in the committee",
         })
     }
 }
 
-impl std::error::Error for Error {}
+impl std::error::Error for CommitteeError {}
