@@ -187,12 +187,6 @@ impl SnapshotSum {
     }
 }
 
-/// Returns the snapshot header that precedes the first list.
-#[cfg(feature = "kv")]
-pub(crate) fn begin() -> Vec<u8> {
-    Vec::from(MAGIC.as_slice())
-}
-
 /// Completes a snapshot by appending its checksum.
 pub(crate) fn seal(mut out: Vec<u8>) -> Vec<u8> {
     let sum = checksum(&out);

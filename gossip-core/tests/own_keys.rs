@@ -2,7 +2,7 @@
 
 #![cfg(all(feature = "broadcast", feature = "identities", feature = "kv", feature = "values"))]
 
-use gossip_core::kv::{KvError, Scope, Version, WriteOptions, Writes};
+use gossip_core::kv::{KvError, Scope, Version, WriteOptions};
 use gossip_core::wire::kv::{Entry, State};
 use gossip_core::wire::{Item as _, tag};
 use gossip_core::{Config, Identity, Instant, KeyPair, Node, Roster};
@@ -175,18 +175,14 @@ fn only_plain_values_can_be_signed_and_older_ones_are_signed_once_all_are() {
 #[test]
 fn a_deleted_key_stays_deleted_in_any_order_of_snapshot_key_pair_and_journal() {
     let (now, own) = (Instant::ZERO, Scope::Own(id(1)));
-    let mut before = node(1, 5, "unsigned", now);
-    let mut journal = Writes::default();
-    before.kv_mut(now).set(own, b"kept", b"v").unwrap();
-    let unsigned = before.kv_mut(now).set(own, b"deleted", b"v").unwrap();
-    let snapshot = before.snapshot().to_vec();
-    let deletion = before.kv_mut(now).delete(own, b"deleted").unwrap();
-    assert!(journal.push(before.kv(), deletion));
-    let journal = journal.take();
+    // Generation 5 wrote `kept` and `deleted` without a key pair, took the snapshot, and then deleted `deleted`.
+    let snapshot = &include_bytes!("batches/0.1.8/unsigned.snapshot")[..];
+    let journal = &include_bytes!("batches/0.1.8/unsigned.batch")[..];
+    let unsigned = node(1, 5, "unsigned", now).kv_mut(now).set(own, b"kept", b"v").unwrap();
     // A clock that went back gives the generation of the last life again.
     for (generation, key_pair_at) in [5, 6].into_iter().flat_map(|generation| [0, 1, 2].map(|at| (generation, at))) {
         let mut node = Node::new(Identity::new(id(1), generation), 1_u64, Config::lan(), [1; 32], now).unwrap();
-        for (step, stored) in [Some(&snapshot), Some(&journal), None].into_iter().enumerate() {
+        for (step, stored) in [Some(snapshot), Some(journal), None].into_iter().enumerate() {
             if step == key_pair_at {
                 node.set_key_pair(now, KeyPair::new(&secret(1)), Roster::parse("").unwrap()).unwrap();
             }

@@ -1,7 +1,7 @@
 //! Tests of whole clusters.
 
-use gossip_adapter_libp2p::{Behaviour, Error};
-use gossip_core::kv::{Scope, Writes};
+use gossip_adapter_libp2p::{Behaviour, Error, SnapshotError};
+use gossip_core::kv::Scope;
 use gossip_core::{Event, Status};
 
 use super::support::{
@@ -150,16 +150,15 @@ async fn two_clusters_under_two_names_do_not_meet() {
 }
 
 #[tokio::test]
-async fn a_node_starts_with_its_journal_and_its_cluster() {
-    let (writer, mut next) = (Running::start().await, config());
+async fn a_node_starts_with_its_cluster_and_restores_the_batches_of_0_1_8() {
+    let mut next = config();
     next.cluster_id = Some(7);
-    next.journal.push(writer.handle.with(|node, now| {
-        let (version, mut writes) = (node.kv_mut(now).set(Scope::Shared, b"k", b"v").unwrap(), Writes::default());
-        writes.push(node.kv(), version);
-        writes.take()
-    }));
     let node = Running::with(next.clone()).await;
-    assert_eq!((keys(&node.handle), node.handle.with(|node, _| node.cluster_id())), (1, Some(7)));
-    next.journal.push(b"damaged".to_vec());
-    assert!(matches!(Behaviour::new(node.peer, next), Err(Error::Journal { batch: 1, .. })));
+    node.handle.restore(include_bytes!("../../../gossip-core/tests/batches/0.1.8/1.batch")).unwrap();
+    assert_eq!((keys(&node.handle), node.handle.with(|node, _| node.cluster_id())), (2, Some(7)));
+
+    let damaged: Result<(), SnapshotError> = node.handle.restore(b"damaged");
+    assert!(damaged.is_err());
+    next.snapshot = Some(b"damaged".to_vec());
+    assert!(matches!(Behaviour::new(node.peer, next), Err(Error::Snapshot(_))));
 }

@@ -1,6 +1,5 @@
 //! A node's name, stored state and keys, which it has before its first packet.
 
-use gossip_adapter_tokio_udp::gossip_core::kv::Writes;
 use gossip_adapter_tokio_udp::{BindError, Config, Identity, NodeId, Options, Scope, bind};
 use gossip_member::Profile;
 
@@ -39,25 +38,50 @@ async fn a_name_that_agents_refuse_is_refused() {
 }
 
 #[tokio::test]
-async fn a_node_starts_with_its_snapshot_its_journal_and_its_cluster() {
+async fn a_node_starts_with_its_snapshot_and_its_cluster() {
     let node = cluster(&["a", "b"]).await.remove(0);
     let mut next = options("a", 2);
     node.handle().set(Scope::Shared, b"early", b"1").unwrap();
-    node.handle().with(|node, now| {
+    node.handle().with(|node, _| {
         (next.snapshot, next.cluster_id) = (Some(node.snapshot().to_vec()), node.cluster_id());
-        let (version, mut writes) = (node.kv_mut(now).set(Scope::Shared, b"late", b"2").unwrap(), Writes::default());
-        writes.push(node.kv(), version);
-        next.journal.push(writes.take());
     });
     node.abort().await;
 
     let node = bind(any_port(), next.clone()).await.unwrap();
-    assert!(
-        node.handle().get(Scope::Shared, b"early").is_some() && node.handle().get(Scope::Shared, b"late").is_some()
-    );
+    assert!(node.handle().get(Scope::Shared, b"early").is_some());
     assert!(next.cluster_id.is_some() && node.handle().with(|node, _| node.cluster_id()) == next.cluster_id);
-    next.journal.push(b"damaged".to_vec());
-    assert!(matches!(bind(any_port(), next).await, Err(BindError::Journal { batch: 1, .. })));
+    next.snapshot = Some(b"damaged".to_vec());
+    assert!(matches!(bind(any_port(), next).await, Err(BindError::Snapshot(_))));
+}
+
+#[tokio::test]
+async fn a_handle_restores_the_batches_of_0_1_8() {
+    let mut next = options("n2", 2);
+    next.snapshot = Some(include_bytes!("../../../gossip-core/tests/batches/0.1.8/before.snapshot").to_vec());
+    let node = bind(any_port(), next).await.unwrap();
+    node.handle().restore(include_bytes!("../../../gossip-core/tests/batches/0.1.8/2.batch")).unwrap();
+
+    let keys: Vec<_> = node.handle().keys(None, "").into_iter().map(|entry| (entry.key, entry.value)).collect();
+    assert_eq!(keys, [(b"changed".to_vec(), "3".into())]);
+}
+
+#[tokio::test]
+async fn a_handle_recovers_and_continues_a_journal() {
+    let mut journal: Vec<Vec<u8>> = Vec::new();
+    for generation in 1..=3 {
+        let node = bind(any_port(), options("a", generation)).await.unwrap();
+        let handle = node.handle();
+        handle.with(|node, now| {
+            let mut recovery = node.recover(now);
+            journal.iter().for_each(|record| assert!(recovery.record(record).unwrap()));
+            recovery.finish();
+        });
+        assert_eq!(handle.keys(None, "run/").len(), journal.len());
+
+        handle.set(Scope::Shared, format!("run/{generation}"), b"v").unwrap();
+        journal.push(handle.with(|node, now| node.take_changes(now)));
+        node.abort().await;
+    }
 }
 
 #[cfg(feature = "identities")]

@@ -17,13 +17,6 @@ pub enum BindError {
     Config(ConfigError),
     /// The snapshot was rejected.
     Snapshot(SnapshotError),
-    /// A journal batch was rejected.
-    Journal {
-        /// Its index in `Options::journal`.
-        batch: usize,
-        /// The underlying error.
-        source: SnapshotError,
-    },
     /// The key pair is for another id, or its certificate is for another member or cluster.
     KeyPair,
     /// The invite or the saved access state is corrupt.
@@ -75,7 +68,6 @@ impl fmt::Display for BindError {
         match self {
             Self::Config(error) => error.fmt(f),
             Self::Snapshot(error) => write!(f, "cannot restore the snapshot: {error}"),
-            Self::Journal { batch, source } => write!(f, "cannot restore batch {batch} of the journal: {source}"),
             #[cfg(feature = "access")]
             Self::Access(error) => write!(f, "{error}"),
             Self::KeyPair => f.write_str("the key pair or its certificate is for another member or cluster"),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::Instant;
-use gossip_core::kv::{Scope, Version, Writes};
+use gossip_core::kv::{Scope, Version};
 
 use crate::input::Input;
 use crate::limits::small_config;
@@ -44,7 +44,7 @@ pub fn restore(bytes: &[u8]) {
 fn snapshot(input: &mut Input<'_>) -> Vec<u8> {
     match input.below(4) {
         0 => written(input),
-        1 => journal(input),
+        1 => old_batch(input),
         2 => {
             // The versions after 2 have a position in the journal, hints of members, or both.
             let version = if input.escape() { 3 + input.below(3) as u8 } else { 2 };
@@ -67,18 +67,11 @@ fn written(input: &mut Input<'_>) -> Vec<u8> {
     snapshot
 }
 
-/// Returns writes of a node in the format of its journal, with changes.
-fn journal(input: &mut Input<'_>) -> Vec<u8> {
-    let mut author = Subject::new(1 + input.below(3) as u64, &small_config(&mut Input::new(&[])));
-    let mut writes = Writes::default();
-    for _ in 0..input.below(8) {
-        if let Some(version) = write(&mut author, input) {
-            assert!(writes.push(author.node().kv(), version), "it was just written");
-        }
-    }
-    let mut snapshot = writes.take();
-    mutate(&mut snapshot, input);
-    snapshot
+/// Returns a journal batch that 0.1.8 wrote, with changes.
+fn old_batch(input: &mut Input<'_>) -> Vec<u8> {
+    let mut batch = include_bytes!("../../../gossip-core/tests/batches/0.1.8/2.batch").to_vec();
+    mutate(&mut batch, input);
+    batch
 }
 
 /// Writes or deletes one of eight keys. Returns `None` if the node refuses.

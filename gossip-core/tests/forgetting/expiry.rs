@@ -103,18 +103,14 @@ fn an_update_renews_a_plain_value_that_it_keeps() {
 fn a_restored_node_counts_the_time_for_which_it_was_off() {
     let mut cluster = cluster_of(1, None);
     cluster.kv(1).set_with(SHARED, b"short", b"v", &ttl(5)).unwrap();
-    let mut writes = gossip_core::kv::Writes::default();
-    let last = cluster.add(1, 1, ttl(100));
-    assert!(writes.push(cluster.nodes[&1].kv(), last));
-    let saved = [cluster.save(1), writes.take()];
+    cluster.add(1, 1, ttl(100));
+    let snapshot = cluster.save(1);
     cluster.run(10);
 
-    for bytes in saved {
-        cluster.boot(1, config(), None);
-        cluster.load(1, &bytes);
-        assert!(!cluster.has(1, "short"));
-        assert_eq!(cluster.nodes[&1].kv().expires_in(SHARED, b"count"), Some(Duration::from_secs(90)));
-    }
+    cluster.boot(1, config(), None);
+    cluster.load(1, &snapshot);
+    assert!(!cluster.has(1, "short"));
+    assert_eq!(cluster.nodes[&1].kv().expires_in(SHARED, b"count"), Some(Duration::from_secs(90)));
 }
 
 #[test]

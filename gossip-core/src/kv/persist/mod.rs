@@ -1,5 +1,5 @@
-//! Serialises the key-value store, meaning its causal context and its keys, to and from snapshots. Batches of
-//! individual writes use the same format, so that they can be journalled between snapshots.
+//! Serialises the key-value store, meaning its causal context and its keys, to and from snapshots. The journal
+//! batches of versions up to 0.1.8 have the same format, and are restored like a snapshot.
 
 mod changes;
 mod trailer;
@@ -15,11 +15,11 @@ use super::data::item::{Item, expires_in, is_of};
 use super::data::key::Key;
 use super::repair::sync::Range;
 use super::version::generation_of;
-use super::{Kv, KvState, Scope, Version};
+use super::{KvState, Scope};
 use crate::identity::{Identity, NodeId};
 use crate::peer::Peer;
 use crate::protocol::Cx;
-use crate::snapshot::{Reader, begin, list, seal};
+use crate::snapshot::{Reader, list};
 use crate::time::Instant;
 use crate::wire::kv::MAX_KEY;
 
@@ -166,80 +166,6 @@ impl<P: Peer> KvState<P> {
     fn skip_used_generations(&self, cx: &mut Cx<'_, P>) {
         let last = generation_of(self.context.last_generation(cx.me.id));
         cx.me.generation = cx.me.generation.max(last.saturating_add(1));
-    }
-}
-
-/// A batch of this node's writes, for appending to a journal on disk.
-///
-/// Pass the bytes returned by [`Self::take`] to [`crate::Node::restore`] to restore the writes with their original
-/// versions and timestamps. Restore the latest snapshot first, followed by the later batches in order.
-#[derive(Debug)]
-pub struct Writes {
-    runs: Vec<Range>,
-    /// The items, encoded as in a snapshot.
-    items: Vec<u8>,
-    count: u32,
-    /// The writer and counter of the last write that was added. `take` does not reset this field.
-    last: (Identity, u64),
-    /// The Unix time, in milliseconds, of the last write with a TTL.
-    date: Option<u64>,
-}
-
-impl Default for Writes {
-    fn default() -> Self {
-        let nobody = Identity::new(NodeId::from_bytes([0; 16]), 0);
-        Self { runs: Vec::new(), items: Vec::new(), count: 0, last: (nobody, 0), date: None }
-    }
-}
-
-impl Writes {
-    /// Adds the write `version` to the batch, along with any earlier writes from the same [`Version::life`] that have
-    /// not been added yet. Adding the last write of a transaction therefore adds the whole transaction.
-    ///
-    /// Returns false if the write is no longer in the store. That cannot happen if you call this immediately after the
-    /// write, before the node processes anything else.
-    pub fn push(&mut self, kv: Kv<'_>, version: Version) -> bool {
-        if kv.store.find(&version).is_none() {
-            return false;
-        }
-        let (writer, last) = (version.writer(), version.counter);
-        let first = if self.last.0 == writer { last.min(self.last.1.saturating_add(1)) } else { 1 };
-        for (_, key, item) in kv.store.written(writer, first, last) {
-            put_item(&mut self.items, kv.now, key, &item);
-            self.count += 1;
-            if item.is_visible() && item.expires.is_some() {
-                self.date = kv.date;
-            }
-        }
-        match self.runs.last_mut() {
-            Some(run) if run.0 == writer && run.2.checked_add(1) == Some(first) => run.2 = last,
-            _ => self.runs.push((writer, first, last)),
-        }
-        self.last = (writer, last);
-        true
-    }
-
-    /// Whether the batch is empty.
-    pub fn is_empty(&self) -> bool {
-        self.count == 0
-    }
-
-    /// Returns the number of writes in the batch.
-    pub fn len(&self) -> usize {
-        self.count as usize
-    }
-
-    /// Empties the batch and returns it, encoded as a snapshot that contains only these writes.
-    pub fn take(&mut self) -> Vec<u8> {
-        let Self { runs, mut items, mut count, date, .. } =
-            core::mem::replace(self, Self { last: self.last, ..Self::default() });
-        count += Trailer::with_unix_ms(date).put(&mut items);
-        let mut out = begin();
-        list(&mut out, core::iter::empty::<()>(), |_, ()| ());
-        list(&mut out, runs.into_iter(), put_run);
-        out.extend_from_slice(&count.to_be_bytes());
-        out.extend_from_slice(&items);
-        seal(out)
     }
 }
 
