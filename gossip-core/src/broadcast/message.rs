@@ -298,8 +298,8 @@ impl<'a> SendOptions<'a> {
 
     /// Sets a replacement key of 1 to 64 bytes. The message supersedes this node's earlier messages with the same topic
     /// and key: members stop relaying them, and discard them if they arrive late.
-    pub fn key(self, key: &'a [u8]) -> Self {
-        Self { key: Some(key), ..self }
+    pub fn key(self, key: &'a (impl AsRef<[u8]> + ?Sized)) -> Self {
+        Self { key: Some(key.as_ref()), ..self }
     }
 
     /// Requests FIFO ordering: every member delivers the message after this node's earlier ordered messages.

@@ -30,9 +30,8 @@ pub struct KeyEntry {
 impl KeyEntry {
     /// Returns copies of the entries whose keys start with `prefix`, sorted by scope and key. If `scope` is `None`, all
     /// scopes are included.
-    pub fn list(kv: &Kv<'_>, scope: Option<Scope>, prefix: &[u8]) -> Vec<Self> {
-        let filter = Filter { scope, prefix: prefix.to_vec() };
-        filter.select(kv).map(|held| Self::of(&held)).collect()
+    pub fn list(kv: &Kv<'_>, scope: Option<Scope>, prefix: impl AsRef<[u8]>) -> Vec<Self> {
+        Filter { scope, prefix: prefix.as_ref().to_vec() }.entries(kv)
     }
 
     fn of(held: &StoredKey<'_>) -> Self {
@@ -70,6 +69,10 @@ impl Filter {
             && !reserved::key::is_internal(scope == Scope::Shared, key)
     }
 
+    fn entries(&self, kv: &Kv<'_>) -> Vec<KeyEntry> {
+        self.select(kv).map(|held| KeyEntry::of(&held)).collect()
+    }
+
     fn select<'a>(&self, kv: &Kv<'a>) -> impl Iterator<Item = StoredKey<'a>> {
         kv.keys(self.scope, &self.prefix).filter(|held| self.accepts(held.scope(), held.key()))
     }
@@ -93,8 +96,8 @@ pub struct KeyView {
 impl KeyView {
     /// Creates a view of the keys under `prefix`. If `scope` is `None`, it covers the shared keys and those of all
     /// members.
-    pub fn new(scope: Option<Scope>, prefix: &[u8]) -> Self {
-        let filter = Filter { scope, prefix: prefix.to_vec() };
+    pub fn new(scope: Option<Scope>, prefix: impl AsRef<[u8]>) -> Self {
+        let filter = Filter { scope, prefix: prefix.as_ref().to_vec() };
         Self { filter, seen: BTreeMap::new(), changed: BTreeSet::new(), needs_scan: true }
     }
 

@@ -147,7 +147,7 @@ pub fn a_ready_member_has_the_keys_and_the_metadata<A: Adapter>(adapter: &A) {
             }
             lab.ready(&member).await;
             assert_eq!(handle.keys(Scope::Shared, b"k/").len(), 500, "{}: {name}", lab.title());
-            assert_eq!(handle.keys(None, b"k/").len(), 501, "{}: {name}", lab.title());
+            assert_eq!(handle.keys(None, "k/").len(), 501, "{}: {name}", lab.title());
             assert!(handle.live_members().iter().any(|it| it.metadata == b"first"), "{}: {name}", lab.title());
             lab.shutdown(member).await;
         }

@@ -57,6 +57,12 @@ impl From<Blob> for Bytes {
     }
 }
 
+impl AsRef<[u8]> for Blob {
+    fn as_ref(&self) -> &[u8] {
+        self
+    }
+}
+
 impl Deref for Blob {
     type Target = [u8];
 
