@@ -133,7 +133,7 @@ async fn connections_that_make_no_sense_cost_no_memory_and_disturb_no_member() {
     let (target, member) = (start("target").await, start("member").await);
     member.handle().join(target.local_addr()).await.unwrap();
     for number in 0..keys() as u32 {
-        member.handle().set(Scope::Shared, &number.to_be_bytes(), &[7; 800]).unwrap();
+        member.handle().set(Scope::Shared, number.to_be_bytes(), &[7; 800]).unwrap();
     }
     let mut events = target.handle().events();
     while target.handle().with(|node, _| node.kv().len()) < keys() {

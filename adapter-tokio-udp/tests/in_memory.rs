@@ -24,12 +24,12 @@ async fn each_start_from_cloned_options_is_a_new_run() {
     let options = Options::new(Identity::new(NodeId::from_name("b"), 1), Config::lan());
     for run in 0..3 {
         let node = net.bind(options.clone()).await.unwrap();
-        node.handle().set(Scope::Shared, &[b'k', run], b"x").unwrap();
+        node.handle().set(Scope::Shared, [b'k', run], b"x").unwrap();
         node.handle().set_contacts(["n0"]);
         node.handle().ready().await.unwrap();
         node.handle().send_to(first.handle().id(), 5, &[run]).unwrap().await.unwrap();
         sleep(5 * SECOND).await;
-        assert!(inbox.try_recv().is_some() && first.handle().get(Scope::Shared, &[b'k', run]).is_some(), "run {run}");
+        assert!(inbox.try_recv().is_some() && first.handle().get(Scope::Shared, [b'k', run]).is_some(), "run {run}");
         node.shutdown().await;
     }
 }

@@ -17,13 +17,13 @@ fn set(criterion: &mut Criterion) {
     group.bench_function("one of 10 000 keys", |bench| {
         bench.iter(|| {
             number = (number + 1) % 10_000;
-            known.node.kv_mut(known.now).set(Scope::Shared, &samples::key(number), &VALUE)
+            known.node.kv_mut(known.now).set(Scope::Shared, samples::key(number), &VALUE)
         });
     });
     group.bench_function("and sent", |bench| {
         bench.iter(|| {
             number = (number + 1) % 10_000;
-            let written = known.node.kv_mut(known.now).set(Scope::Shared, &samples::key(number), &VALUE);
+            let written = known.node.kv_mut(known.now).set(Scope::Shared, samples::key(number), &VALUE);
             known.pass(Duration::from_millis(10));
             (written, known.answer(), known.node.poll_event())
         });
@@ -45,7 +45,7 @@ fn million(criterion: &mut Criterion) {
     let mut known = Known::new(2);
     let memory = allocation_counter::measure(|| {
         for number in 0..MILLION {
-            let written = known.node.kv_mut(known.now).set(Scope::Shared, &one_of_million(number), &[7; 32]);
+            let written = known.node.kv_mut(known.now).set(Scope::Shared, one_of_million(number), &[7; 32]);
             assert!(written.is_ok());
             while known.node.poll_event().is_some() {}
         }
@@ -59,7 +59,7 @@ fn million(criterion: &mut Criterion) {
     criterion.bench_function("kv/set, 32 bytes/one of 1 000 000 keys", |bench| {
         bench.iter(|| {
             number = number.wrapping_add(7919) % MILLION;
-            let written = known.node.kv_mut(known.now).set(Scope::Shared, &one_of_million(number), &[8; 32]);
+            let written = known.node.kv_mut(known.now).set(Scope::Shared, one_of_million(number), &[8; 32]);
             while known.node.poll_event().is_some() {}
             written
         });

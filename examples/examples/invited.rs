@@ -45,7 +45,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             if let KeyUpdate::Set(ping) = update
                 && let Some(rest) = ping.key.strip_prefix(b"ping/")
             {
-                cluster.set(Scope::Shared, &[b"pong/", rest].concat(), &ping.value)?;
+                cluster.set(Scope::Shared, [b"pong/", rest].concat(), &ping.value)?;
             }
         }
     }

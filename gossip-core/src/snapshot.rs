@@ -335,10 +335,10 @@ mod tests {
     fn filled() -> Node<u64> {
         let mut node = node("a", 1);
         for number in 0..60_u8 {
-            node.kv_mut(Instant::ZERO).set(Scope::Shared, &[number], &[number; 40]).unwrap();
+            node.kv_mut(Instant::ZERO).set(Scope::Shared, [number], &[number; 40]).unwrap();
         }
         for number in (0..60_u8).step_by(3) {
-            node.kv_mut(Instant::ZERO).delete(Scope::Shared, &[number]).unwrap();
+            node.kv_mut(Instant::ZERO).delete(Scope::Shared, [number]).unwrap();
         }
         node
     }
@@ -400,10 +400,10 @@ mod tests {
             // Create, update, delete and recreate keys on both sides of the snapshot cursor.
             for key in [number, 59 - number, 100 + number] {
                 let mut kv = node.kv_mut(Instant::ZERO);
-                if key % 2 == 0 && kv.delete(Scope::Shared, &[key]).is_ok() {
+                if key % 2 == 0 && kv.delete(Scope::Shared, [key]).is_ok() {
                     continue;
                 }
-                kv.set(Scope::Shared, &[key], b"new").unwrap();
+                kv.set(Scope::Shared, [key], b"new").unwrap();
             }
             number += 1;
         });
@@ -412,8 +412,8 @@ mod tests {
         next.restore(Instant::ZERO, &snapshot).unwrap();
         for key in 0..60_u8 {
             let [then, now] =
-                [&filled(), &node].map(|node| node.kv().get(Scope::Shared, &[key]).map(|at| at.value.to_vec()));
-            let restored = next.kv().get(Scope::Shared, &[key]).map(|entry| entry.value.to_vec());
+                [&filled(), &node].map(|node| node.kv().get(Scope::Shared, [key]).map(|at| at.value.to_vec()));
+            let restored = next.kv().get(Scope::Shared, [key]).map(|entry| entry.value.to_vec());
             // Some keys changed twice, so the snapshot may hold an intermediate value.
             let known = [then, now, Some(b"new".to_vec())];
             assert!(known.contains(&restored), "{key}: {restored:?} is none of {known:?}");

@@ -149,12 +149,12 @@ fn the_longest_value_of_one_datagram_and_the_longest_at_all_are_acknowledged() {
     let mut cluster = Cluster::joined(3, &Config::local());
     let now = cluster.now;
     let mut kv = cluster.node(1).kv_mut(now);
-    let Err(KvError::TooLarge { max }) = kv.set(SHARED, &[b'k'; 255], &[0; 70_000]) else { panic!("taken") };
+    let Err(KvError::TooLarge { max }) = kv.set(SHARED, [b'k'; 255], &[0; 70_000]) else { panic!("taken") };
     // A value in parts takes a few more round trips of 10 ms.
     for (len, most) in [(750, 50), (max, 200)] {
         let now = cluster.now;
         let mut kv = cluster.node(1).kv_mut(now);
-        let version = kv.set(SHARED, &[b'k'; 255], &vec![1; len]).unwrap();
+        let version = kv.set(SHARED, [b'k'; 255], &vec![1; len]).unwrap();
         kv.await_acks(version, Quorum::All).unwrap();
         let took = time_until_enough(&mut cluster, version);
         assert!(took < most, "{len} bytes: {took} ms");

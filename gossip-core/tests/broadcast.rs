@@ -67,8 +67,8 @@ fn the_longest_message_that_goes_in_one_piece_arrives_and_a_longer_topic_is_refu
     let now = cluster.now;
     let max = cluster.node(1).broadcasts().one_piece();
     let mut broadcasts = cluster.node(1).broadcasts_mut(now);
-    assert_eq!(broadcasts.send(&[b't'; 256], b""), Err(BroadcastError::TopicLength));
-    broadcasts.send(&[b't'; 255], &vec![9; max - 255]).unwrap();
+    assert_eq!(broadcasts.send([b't'; 256], b""), Err(BroadcastError::TopicLength));
+    broadcasts.send([b't'; 255], &vec![9; max - 255]).unwrap();
     cluster.run(2);
     let Some(Event::Broadcast(message)) = cluster.events[&2].iter().find(|e| matches!(e, Event::Broadcast(_))) else {
         panic!("not delivered")

@@ -91,7 +91,7 @@ fn of_what_keys_are_spread_by_the_application_is_told_nothing() {
     let mut now = Instant::ZERO;
     let mut events = Vec::new();
     for number in 0..10_u8 {
-        node.kv_mut(now).set(gossip_core::kv::Scope::Shared, &[number], b"v").unwrap();
+        node.kv_mut(now).set(gossip_core::kv::Scope::Shared, [number], b"v").unwrap();
         now += Duration::from_millis(100);
         node.handle_timeout(now);
         while node.poll_transmit(now, gossip_core::Lane::Datagram, &mut [0; 1200]).is_some() {}

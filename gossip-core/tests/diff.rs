@@ -83,7 +83,7 @@ fn that_two_are_equal_takes_one_small_question_and_one_small_answer() {
     let mut cluster = apart(|_, _| ());
     for at in (0..=u8::MAX).filter(|at| *at != b'@') {
         let now = cluster.now;
-        cluster.node(1).kv_mut(now).set(SHARED, &[at, 0], b"v").unwrap();
+        cluster.node(1).kv_mut(now).set(SHARED, [at, 0], b"v").unwrap();
     }
     let first = compared(&mut cluster, 10 * SECOND);
     assert_eq!((first.end, first.differences.len()), (DiffOutcome::Complete, 255));

@@ -54,7 +54,7 @@ fn busy_pair() -> Cluster {
     for at in [1, 2] {
         let node = lab.node(at);
         node.set_metadata(now, b"metadata").unwrap();
-        (0..20_u8).for_each(|key| _ = node.kv_mut(now).set(Scope::Shared, &[key, at as u8], b"value").unwrap());
+        (0..20_u8).for_each(|key| _ = node.kv_mut(now).set(Scope::Shared, [key, at as u8], b"value").unwrap());
         (0..5).for_each(|_| _ = node.broadcasts_mut(now).send(b"topic", b"payload").unwrap());
     }
     lab.run(5);
@@ -517,7 +517,7 @@ fn what_a_full_map_cannot_note_of_a_delta_it_does_not_store() {
         lab.forge(2, 1, &one).unwrap();
     }
     let now = lab.now;
-    (0..14_u8).for_each(|key| _ = lab.node(1).kv_mut(now).set(Scope::Shared, &[b'0', key], b"v").unwrap());
+    (0..14_u8).for_each(|key| _ = lab.node(1).kv_mut(now).set(Scope::Shared, [b'0', key], b"v").unwrap());
     // Each of these two writes alone would make one more hole.
     let delta = packet(lab.identity(2), true, |w| {
         section(w, tag::KV_DELTA, |w| {

@@ -61,9 +61,9 @@ fn a_kill_at_any_point_keeps_the_last_record_and_leaves_nothing_wrongly_seen() {
             let key = [below(12) as u8];
             match below(9) {
                 0 => set(&mut a, &key),
-                1 => _ = a.kv_mut(NOW).delete(SHARED, &key),
+                1 => _ = a.kv_mut(NOW).delete(SHARED, key),
                 2 => set(&mut b, &key),
-                3 => _ = b.kv_mut(NOW).delete(SHARED, &key),
+                3 => _ = b.kv_mut(NOW).delete(SHARED, key),
                 4 => learn(&mut a, &b),
                 5 => {
                     disk.records.push(a.take_changes(NOW));

@@ -5,9 +5,7 @@
 use std::time::Duration;
 
 use gossip_core::Config;
-#[cfg(feature = "values")]
-use gossip_core::kv::{Content, VersionAllocator};
-use gossip_core::kv::{KvError, Scope, Version};
+use gossip_core::kv::{KvError, Scope};
 
 use crate::cluster::{Cluster, id, is_lost};
 
@@ -46,7 +44,7 @@ fn what_a_push_shows_to_be_missing_is_asked_for_without_waiting_for_a_probe() {
     cluster.lost = |packet| packet % 2 == 0;
     let set = |cluster: &mut Cluster, number: u64| {
         let now = cluster.now;
-        cluster.node(1).kv_mut(now).set(SHARED, &number.to_be_bytes(), &[7; 100]).unwrap();
+        cluster.node(1).kv_mut(now).set(SHARED, number.to_be_bytes(), &[7; 100]).unwrap();
     };
     (0..100).for_each(|number| set(&mut cluster, number));
     cluster.run(1);
@@ -104,7 +102,7 @@ fn what_cannot_be_written_is_refused_with_its_reason() {
     let mut cluster = Cluster::joined(1, &Config::lan());
     let now = cluster.now;
     let mut kv = cluster.node(1).kv_mut(now);
-    assert_eq!(kv.set(SHARED, &[b'k'; 256], b"v"), Err(KvError::InvalidKey));
+    assert_eq!(kv.set(SHARED, [b'k'; 256], b"v"), Err(KvError::InvalidKey));
     assert_eq!(kv.set(SHARED, b"@a/k", b"v"), Err(KvError::ReservedKey));
     assert_eq!(kv.delete(SHARED, b"k"), Err(KvError::NotFound));
     let Err(KvError::TooLarge { max }) = kv.set(SHARED, b"k", &[0; 70_000]) else { panic!("taken") };
@@ -116,8 +114,8 @@ fn the_longest_value_reaches_everybody() {
     let mut cluster = Cluster::joined(3, &Config::lan());
     let now = cluster.now;
     let mut kv = cluster.node(1).kv_mut(now);
-    let Err(KvError::TooLarge { max }) = kv.set(SHARED, &[b'k'; 255], &[0; 70_000]) else { panic!("taken") };
-    kv.set(SHARED, &[b'k'; 255], &vec![1; max]).unwrap();
+    let Err(KvError::TooLarge { max }) = kv.set(SHARED, [b'k'; 255], &[0; 70_000]) else { panic!("taken") };
+    kv.set(SHARED, [b'k'; 255], &vec![1; max]).unwrap();
     settle(&mut cluster, 1);
 }
 
@@ -131,7 +129,7 @@ fn what_fits_no_datagram_goes_in_parts_that_may_be_lost() {
     let now = cluster.now;
     for (number, len) in [700, 60_000, 5, 3000].into_iter().enumerate() {
         let value: Vec<u8> = (0..len).map(|at| (at * 7 + number) as u8).collect();
-        cluster.node(1).kv_mut(now).set(SHARED, &[number as u8], &value).unwrap();
+        cluster.node(1).kv_mut(now).set(SHARED, [number as u8], &value).unwrap();
     }
     cluster.run(20);
     cluster.lost = |packet| packet % 5 == 0;
@@ -173,7 +171,7 @@ fn a_key_does_not_remember_every_generation_that_wrote_it() {
         cluster.run(20);
         for key in 0..50_u8 {
             let now = cluster.now;
-            cluster.node(2).kv_mut(now).set(SHARED, &[b'k', key], b"value").unwrap();
+            cluster.node(2).kv_mut(now).set(SHARED, [b'k', key], b"value").unwrap();
         }
         cluster.run(20);
         cluster.node(1).snapshot().to_vec().len()
@@ -383,7 +381,7 @@ fn frequent_writes_share_their_messages() {
     let before = bytes_sent(&cluster);
     for key in 0..200_u8 {
         let now = cluster.now;
-        cluster.node(1).kv_mut(now).set(SHARED, &[b'k', key], b"value").unwrap();
+        cluster.node(1).kv_mut(now).set(SHARED, [b'k', key], b"value").unwrap();
         cluster.node(1).handle_timeout(now);
     }
     settle(&mut cluster, 200);
@@ -398,7 +396,7 @@ fn an_import_right_after_the_join_costs_each_member_little_more_than_its_bytes()
     let mut cluster = Cluster::joined(16, &Config::local());
     let (before, now) = (bytes_sent(&cluster), cluster.now);
     for key in 0..120_u8 {
-        cluster.node(1).kv_mut(now).set(SHARED, &[b'k', key], &[key; 300]).unwrap();
+        cluster.node(1).kv_mut(now).set(SHARED, [b'k', key], &[key; 300]).unwrap();
     }
     settle(&mut cluster, 120);
     let each = (bytes_sent(&cluster) - before) / 16;
@@ -411,7 +409,7 @@ fn a_node_that_joins_after_an_import_does_not_fetch_its_messages_too() {
     let mut cluster = Cluster::joined(8, &Config::lan());
     let now = cluster.now;
     for key in 0..200_u8 {
-        cluster.node(1).kv_mut(now).set(SHARED, &[b'k', key], &[key; 1000]).unwrap();
+        cluster.node(1).kv_mut(now).set(SHARED, [b'k', key], &[key; 1000]).unwrap();
     }
     cluster.run(2);
     cluster.start(9, 1, Config::lan());

@@ -88,7 +88,7 @@ struct Run {
 }
 
 fn seen(cluster: &Cluster, at: u64, key: u8) -> BTreeSet<Vec<u8>> {
-    cluster.nodes[&at].kv().siblings(SHARED, &[key]).into_iter().map(|(_, value)| value).collect()
+    cluster.nodes[&at].kv().siblings(SHARED, [key]).into_iter().map(|(_, value)| value).collect()
 }
 
 fn counted(cluster: &Cluster, at: u64) -> i128 {
@@ -110,12 +110,12 @@ impl Run {
             Step::Set { at, key } => {
                 let value = model.new_value();
                 model.outlived.extend(seen(cluster, at, key));
-                cluster.node(at).kv_mut(now).set(SHARED, &[key], &value).unwrap();
+                cluster.node(at).kv_mut(now).set(SHARED, [key], &value).unwrap();
                 model.written.entry(key).or_default().insert(value);
             }
             Step::Delete { at, key } => {
                 let before = seen(cluster, at, key);
-                if cluster.node(at).kv_mut(now).delete(SHARED, &[key]).is_ok() {
+                if cluster.node(at).kv_mut(now).delete(SHARED, [key]).is_ok() {
                     model.outlived.extend(before);
                 }
             }

@@ -100,7 +100,7 @@ fn a_member_whose_map_is_stuck_shows_although_it_is_alive() {
     cluster.run(2);
     for number in 0..40_u64 {
         let now = cluster.now;
-        cluster.node(1).kv_mut(now).set(Scope::Shared, &number.to_be_bytes(), b"v").unwrap();
+        cluster.node(1).kv_mut(now).set(Scope::Shared, number.to_be_bytes(), b"v").unwrap();
     }
     let start = cluster.now;
     cluster.until(3, "the member itself knows first", |cluster| has_diverged(cluster, 8) == Some(true));
@@ -140,7 +140,7 @@ fn merge_full_stores() -> Cluster {
     for at in [1, 2] {
         cluster.start(at, 1, config.clone());
         for number in 0..12 {
-            cluster.with(at, |node, now| node.kv_mut(now).set(Scope::Shared, &[at as u8, number], b"v")).unwrap();
+            cluster.with(at, |node, now| node.kv_mut(now).set(Scope::Shared, [at as u8, number], b"v")).unwrap();
         }
     }
     cluster.with(2, |node, now| node.join(now, 1)).unwrap();
@@ -164,7 +164,7 @@ fn lag_from_rejected_keys_ends_when_they_are_deleted() {
     let mut cluster = merge_full_stores();
     for at in [1, 2] {
         for number in 4..12 {
-            cluster.with(at, |node, now| node.kv_mut(now).delete(Scope::Shared, &[at as u8, number])).unwrap();
+            cluster.with(at, |node, now| node.kv_mut(now).delete(Scope::Shared, [at as u8, number])).unwrap();
         }
     }
     cluster.until(600, "equal replicas", Cluster::is_same);

@@ -31,13 +31,13 @@ fn busy(count: u64) -> Cluster {
     for round in 0..10_u8 {
         for at in 1..=count {
             let now = lab.now;
-            lab.node(at).kv_mut(now).set(Scope::Shared, &[at as u8, round % 3], &[round; 40]).unwrap();
+            lab.node(at).kv_mut(now).set(Scope::Shared, [at as u8, round % 3], &[round; 40]).unwrap();
             lab.node(at).broadcasts_mut(now).send(b"topic", &[round; 100]).unwrap();
         }
         lab.run(2);
     }
     let now = lab.now;
-    lab.node(2).kv_mut(now).delete(Scope::Shared, &[1, 1]).unwrap();
+    lab.node(2).kv_mut(now).delete(Scope::Shared, [1, 1]).unwrap();
     lab.run(10);
     forget_events(&mut lab);
     lab

@@ -242,7 +242,7 @@ fn join_throttled_cluster(seed: u64, has_other_store: bool, backlog: usize, seco
 
     cluster.with(1, |node, now| {
         for number in 0..backlog {
-            node.kv_mut(now).set(Scope::Shared, &number.to_be_bytes(), &[7; 1000]).unwrap();
+            node.kv_mut(now).set(Scope::Shared, number.to_be_bytes(), &[7; 1000]).unwrap();
         }
     });
     let flood = |cluster: &mut Cluster| {

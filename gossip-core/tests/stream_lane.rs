@@ -35,7 +35,7 @@ fn write(cluster: &mut Cluster, keys: u32) {
     let now = cluster.now;
     for number in 0..keys {
         let key = number.to_be_bytes();
-        cluster.node(1).kv_mut(now).set(Scope::Shared, &key, &[7; 200]).unwrap();
+        cluster.node(1).kv_mut(now).set(Scope::Shared, key, &[7; 200]).unwrap();
     }
 }
 

@@ -100,7 +100,7 @@ fn a_sender_keeps_a_payload_until_its_neighbour_has_the_manifest() {
     // Short packets keep the link alive, but the manifest with its long topic is lost.
     cluster.mtu = 200;
     let now = cluster.now;
-    accepted.push(cluster.node(1).broadcasts_mut(now).send(&[b't'; 255], &[1; 50_000]).unwrap());
+    accepted.push(cluster.node(1).broadcasts_mut(now).send([b't'; 255], &[1; 50_000]).unwrap());
     cluster.run(1);
     accepted.extend(burst(&mut cluster, 1, 50_000, 1));
     cluster.run(15);

@@ -226,7 +226,7 @@ fn a_node_restricts_itself_to_so_many_topics_and_no_more() {
         assert_eq!(broadcasts.subscribe(topic), Ok(()));
     }
     assert_eq!(broadcasts.subscribe(b"d"), Err(BroadcastError::TooManyTopics { max: 3 }));
-    assert_eq!(broadcasts.subscribe(&[0; 256]), Err(BroadcastError::TopicLength));
+    assert_eq!(broadcasts.subscribe([0; 256]), Err(BroadcastError::TopicLength));
     let topics: Vec<Vec<u8>> = cluster.nodes[&1].broadcasts().topics().unwrap().map(<[u8]>::to_vec).collect();
     assert_eq!(topics, [b"a", b"b", b"c"]);
 }

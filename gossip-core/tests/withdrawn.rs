@@ -150,7 +150,7 @@ fn a_key_has_1_to_64_bytes_and_the_longest_message_with_all_options_arrives() {
         assert_eq!(broadcasts.send_with(SendOptions::new().key(key), b"t", b""), Err(BroadcastError::KeyLength));
     }
     let options = SendOptions::new().key(&[1; 64]).expires(Duration::MAX);
-    broadcasts.send_with(options, &[b't'; 255], &vec![9; max - 255]).unwrap();
+    broadcasts.send_with(options, [b't'; 255], &vec![9; max - 255]).unwrap();
     cluster.run(2);
     assert_eq!(delivered(&cluster, 2)[0].payload().len(), max - 255);
 }

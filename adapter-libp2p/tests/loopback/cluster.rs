@@ -17,7 +17,7 @@ fn keys(cluster: &Cluster) -> usize {
 async fn full(keys: u32) -> Running {
     let writer = Running::start().await;
     for number in 0..keys {
-        writer.handle.set(Scope::Shared, &number.to_be_bytes(), &[7; 1000]).unwrap();
+        writer.handle.set(Scope::Shared, number.to_be_bytes(), &[7; 1000]).unwrap();
     }
     let mut next = config();
     next.snapshot = Some(writer.handle.with(|node, _| node.snapshot().to_vec()));

@@ -49,7 +49,7 @@ fn swarm_with_backlog(settings: Settings, keys: u8) -> Swarm<Protocols> {
     let mut swarm = settings.into_swarm();
     while swarm.next().now_or_never().is_some() {}
     for key in 0..keys {
-        swarm.behaviour().gossip.handle().set(Scope::Shared, &[b'k', key], b"value").unwrap();
+        swarm.behaviour().gossip.handle().set(Scope::Shared, [b'k', key], b"value").unwrap();
     }
     swarm
 }

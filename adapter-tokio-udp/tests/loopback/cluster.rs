@@ -46,7 +46,7 @@ async fn many_threads_write_at_once_and_everything_arrives() {
         for thread in 0..4_u8 {
             scope.spawn(move || {
                 for number in 0..250_u8 {
-                    writer.set(Scope::Shared, &[thread, number], &[number; 100]).unwrap();
+                    writer.set(Scope::Shared, [thread, number], &[number; 100]).unwrap();
                 }
             });
         }

@@ -13,7 +13,7 @@ async fn a_slow_subscriber_gets_lagged_in_place_of_what_it_missed() {
     let node = bind(any_port(), small).await.unwrap();
     let mut slow = node.handle().events();
     for number in 0..100_u8 {
-        node.handle().set(Scope::Shared, &[b'k', number], b"v").unwrap();
+        node.handle().set(Scope::Shared, [b'k', number], b"v").unwrap();
     }
     let waiting: Vec<_> = std::iter::from_fn(|| slow.try_recv()).collect();
     assert_eq!(waiting.len(), 17);
@@ -30,7 +30,7 @@ async fn a_slow_subscriber_does_not_slow_down_another() {
     let node = bind(any_port(), small).await.unwrap();
     let (_slow, mut quick) = (node.handle().events(), node.handle().events());
     for number in 0..100_u8 {
-        node.handle().set(Scope::Shared, &[b'k', number], b"v").unwrap();
+        node.handle().set(Scope::Shared, [b'k', number], b"v").unwrap();
         assert!(matches!(quick.recv().await, Some(Event::Kv(_))), "{number}");
     }
 }

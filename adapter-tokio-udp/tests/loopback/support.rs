@@ -51,7 +51,7 @@ pub(crate) async fn start(name: &str) -> UdpNode {
 pub(crate) async fn with_keys(options: Options, keys: u32, addr: SocketAddr) -> UdpNode {
     let node = start("writer").await;
     for number in 0..keys {
-        node.handle().set(Scope::Shared, &number.to_be_bytes(), &[7; 1000]).unwrap();
+        node.handle().set(Scope::Shared, number.to_be_bytes(), &[7; 1000]).unwrap();
     }
     let mut next = options;
     next.snapshot = Some(node.handle().with(|node, _| node.snapshot().to_vec()));

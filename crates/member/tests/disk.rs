@@ -69,7 +69,7 @@ fn full_disk_rejects_new_writes_and_preserves_earlier_ones() {
 /// Sets keys of about 50 kB, one in each append.
 fn fill(alone: &mut Alone, keys: std::ops::Range<u8>) {
     for key in keys {
-        alone.member.node.kv_mut(alone.now).set(Scope::Shared, &[b'k', key], &[7; 50_000]).unwrap();
+        alone.member.node.kv_mut(alone.now).set(Scope::Shared, [b'k', key], &[7; 50_000]).unwrap();
         alone.member.services.save();
         alone.poll();
         alone.finish(File::Keys);

@@ -75,11 +75,11 @@ fn a_deletion_ends_the_failure_of_a_full_store() {
     settings.config.kv.max_entries = 16;
     let mut alone = Alone::open(settings, Stored::default());
     for key in b'a'..=b'p' {
-        alone.member.node.kv_mut(alone.now).set(Scope::Shared, &[key], b"v").unwrap();
+        alone.member.node.kv_mut(alone.now).set(Scope::Shared, [key], b"v").unwrap();
     }
     assert_eq!(alone.problems(), [Kind::KeysFull]);
     for key in b'a'..=b'h' {
-        alone.member.node.kv_mut(alone.now).delete(Scope::Shared, &[key]).unwrap();
+        alone.member.node.kv_mut(alone.now).delete(Scope::Shared, [key]).unwrap();
     }
     assert_eq!(alone.problems(), []);
 }

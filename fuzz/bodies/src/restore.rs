@@ -80,8 +80,8 @@ fn write(author: &mut Subject, input: &mut Input<'_>) -> Option<Version> {
     let scope = if input.flag() { Scope::Own(author.node().identity().id) } else { Scope::Shared };
     let (key, value) = ([b'a' + input.byte() % 8], input.bytes(64));
     author.attempt(|node| match value {
-        [] => node.kv_mut(now).delete(scope, &key),
-        value => node.kv_mut(now).set(scope, &key, value),
+        [] => node.kv_mut(now).delete(scope, key),
+        value => node.kv_mut(now).set(scope, key, value),
     })
 }
 

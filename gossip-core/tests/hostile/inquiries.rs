@@ -79,7 +79,7 @@ fn a_member_gets_an_answer_to_each_question_and_to_nothing_else() {
 #[test]
 fn a_question_about_an_extreme_run_is_answered_whole_or_counted_as_malformed() {
     let mut lab = busy_pair();
-    let version = lab.node(1).kv().get(Scope::Shared, &[0, 1]).unwrap().version;
+    let version = lab.node(1).kv().get(Scope::Shared, [0, 1]).unwrap().version;
     for life in [0, version.life, u64::MAX] {
         for (first, further) in EDGES.into_iter().flat_map(|first| EDGES.map(|further| (first, further))) {
             let malformed = lab.node(1).stats().kv_malformed;

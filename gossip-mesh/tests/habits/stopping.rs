@@ -158,7 +158,7 @@ fn the_directory_is_free_once_a_member_has_stopped_with_its_runtime() {
         let mesh = runtime.block_on(member("host").data_dir(folder.path()).start()).unwrap();
         mesh.handle().with(|node, now| {
             for number in 0..20 {
-                node.kv_mut(now).set(Scope::Shared, &[number], &[7; 50_000]).unwrap();
+                node.kv_mut(now).set(Scope::Shared, [number], &[7; 50_000]).unwrap();
             }
         });
         // The member starts the write before the worker gets to this task.

@@ -85,7 +85,7 @@ fn traffic<P: Peer>(handle: &Handle<P>, to: NodeId) -> Vec<Sending> {
     let is_unpaced = ["GOSSIP_FULL", "GOSSIP_LONG"].iter().any(|name| std::env::var_os(name).is_some());
     let mut waiting = Vec::new();
     for number in 0_u32.. {
-        let set = handle.set(Scope::Shared, &(number % 1000).to_be_bytes(), &number.to_be_bytes());
+        let set = handle.set(Scope::Shared, (number % 1000).to_be_bytes(), &number.to_be_bytes());
         _ = handle.publish(b"traffic", &[7; 500]);
         if waiting.len() < 100 {
             waiting.extend(handle.send_to(to, 0, b"direct"));

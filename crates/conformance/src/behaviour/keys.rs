@@ -19,7 +19,7 @@ pub(crate) async fn set_read_and_deleted<A: Adapter>(lab: &Lab<'_, A>, members: 
     let refused = |error| panic!("{}: {error}", lab.title());
     for (number, member) in (0..).zip(members) {
         for key in 0..KEYS {
-            _ = lab.handle(member).set(Scope::Shared, &[number, key], &[key; 100]).map_err(refused);
+            _ = lab.handle(member).set(Scope::Shared, [number, key], &[key; 100]).map_err(refused);
         }
         _ = lab.handle(member).set(Scope::Own(member.id), b"own", member.name.as_bytes()).map_err(refused);
     }
@@ -30,13 +30,13 @@ pub(crate) async fn set_read_and_deleted<A: Adapter>(lab: &Lab<'_, A>, members: 
     for (number, member) in (0..).zip(members) {
         let neighbour = (number + 1) % members.len() as u8;
         for key in 0..KEYS / 2 {
-            _ = lab.handle(member).delete(Scope::Shared, &[neighbour, key]).map_err(refused);
+            _ = lab.handle(member).delete(Scope::Shared, [neighbour, key]).map_err(refused);
         }
-        _ = lab.handle(member).set(Scope::Shared, &[neighbour, KEYS - 1], b"overwritten").map_err(refused);
+        _ = lab.handle(member).set(Scope::Shared, [neighbour, KEYS - 1], b"overwritten").map_err(refused);
     }
     for number in 0..members.len() as u8 {
         lab.until_all(members, "the node has applied all deletions and changes", |handle| {
-            let get = |key| handle.get(Scope::Shared, &[number, key]).map(|(value, _)| value);
+            let get = |key| handle.get(Scope::Shared, [number, key]).map(|(value, _)| value);
             (0..KEYS / 2).all(|key| get(key).is_none())
                 && (KEYS / 2..KEYS - 1).all(|key| get(key).is_some())
                 && get(KEYS - 1).as_deref() == Some(b"overwritten")

@@ -135,7 +135,7 @@ pub fn a_slow_consumer_is_told_how_much_it_missed<A: Adapter>(adapter: &A) {
         let alone = lab.start("a").await;
         let mut slow = lab.handle(&alone).events();
         for number in 0..100_u8 {
-            _ = lab.handle(&alone).set(Scope::Shared, &[b'k', number], b"v");
+            _ = lab.handle(&alone).set(Scope::Shared, [b'k', number], b"v");
         }
         let waiting: Vec<_> = std::iter::from_fn(|| slow.try_recv()).collect();
         assert_eq!(waiting.len(), 17, "{}: {waiting:?}", lab.title());

@@ -79,7 +79,7 @@ fn a_budget_limits_the_bytes_of_unread_topics_and_inboxes() {
 fn a_node_gets_ready_although_the_keys_exceed_its_budget() {
     let mut network = Network::default();
     let a = network.add(1);
-    (0..30).for_each(|key| _ = a.set(Scope::Shared, &[key], &[7; 900]).unwrap());
+    (0..30).for_each(|key| _ = a.set(Scope::Shared, [key], &[7; 900]).unwrap());
     network.extra.memory = Some(128_000);
     let b = network.add(2);
 

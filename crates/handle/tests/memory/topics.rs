@@ -67,14 +67,14 @@ fn the_filter_of_one_component_does_not_cut_off_the_stream_of_another() {
 fn a_filter_without_room_for_all_streams_is_refused() {
     let mut network = Network::default();
     let a = network.add(1);
-    let streams: Vec<_> = (1..=60).map(|name| a.topic(&[name]).unwrap()).collect();
+    let streams: Vec<_> = (1..=60).map(|name| a.topic([name]).unwrap()).collect();
     assert_eq!((a.subscribe(b"more"), filter(&a)), (Err(BroadcastError::TooManyTopics { max: 60 }), None));
-    a.subscribe(&[1]).unwrap();
+    a.subscribe([1]).unwrap();
     assert_eq!(a.topic(b"more").unwrap_err(), BroadcastError::TooManyTopics { max: 60 });
     drop(streams);
     a.topic(b"more").unwrap();
     assert_eq!(a.topic(b"\0kv").unwrap_err(), BroadcastError::ReservedTopic);
-    assert_eq!(a.topic(&[1; 256]).unwrap_err(), BroadcastError::TopicLength);
+    assert_eq!(a.topic([1; 256]).unwrap_err(), BroadcastError::TopicLength);
 }
 
 #[test]

@@ -20,7 +20,7 @@ impl Oracle {
     pub(super) fn write(&mut self, node: &mut Node<u64>, now: Instant, key: u8) -> Result<(), KvError> {
         self.note_replaced(node, key);
         let value = self.additions.to_be_bytes();
-        node.kv_mut(now).set(Scope::Shared, &[PREFIX, key], &value)?;
+        node.kv_mut(now).set(Scope::Shared, [PREFIX, key], &value)?;
         node.kv_mut(now).update(Scope::Shared, COUNTER, |content, pen| content.counter().add(pen, 1))?;
         self.values.insert(value.into());
         self.additions += 1;
@@ -29,14 +29,14 @@ impl Oracle {
 
     pub(super) fn delete(&mut self, node: &mut Node<u64>, now: Instant, key: u8) -> Result<(), KvError> {
         self.note_replaced(node, key);
-        match node.kv_mut(now).delete(Scope::Shared, &[PREFIX, key]) {
+        match node.kv_mut(now).delete(Scope::Shared, [PREFIX, key]) {
             Ok(_) | Err(KvError::NotFound) => Ok(()),
             Err(error) => Err(error),
         }
     }
 
     fn note_replaced(&mut self, node: &Node<u64>, key: u8) {
-        for (_, value) in node.kv().siblings(Scope::Shared, &[PREFIX, key]) {
+        for (_, value) in node.kv().siblings(Scope::Shared, [PREFIX, key]) {
             self.values.remove(&value);
         }
     }
@@ -49,7 +49,7 @@ impl Oracle {
             return Err(format!("the counter is {count}, not {expected}"));
         }
 
-        let keys = node.kv().keys(Some(Scope::Shared), &[PREFIX]);
+        let keys = node.kv().keys(Some(Scope::Shared), [PREFIX]);
         let siblings = keys.flat_map(|held| node.kv().siblings(Scope::Shared, held.key()));
         let values: BTreeSet<Vec<u8>> = siblings.map(|(_, value)| value).collect();
         if let Some(value) = values.difference(&self.values).next() {

@@ -234,11 +234,11 @@ mod tests {
         let mut subject = Subject::new(1, &Config::lan());
         let keys = (0..5000_u32).map(u32::to_be_bytes);
         for key in keys.clone() {
-            subject.run(|node| node.kv_mut(Instant::ZERO).set(Scope::Shared, &key, &key)).unwrap();
+            subject.run(|node| node.kv_mut(Instant::ZERO).set(Scope::Shared, key, &key)).unwrap();
             subject.read_events(|_, _| ());
         }
         for key in keys {
-            subject.run(|node| node.kv_mut(Instant::ZERO).delete(Scope::Shared, &key)).unwrap();
+            subject.run(|node| node.kv_mut(Instant::ZERO).delete(Scope::Shared, key)).unwrap();
             subject.read_events(|_, _| ());
         }
         assert!(subject.held() > 4 * super::BASE as i64, "the base does not explain {}", subject.held());
