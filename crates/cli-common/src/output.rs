@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind, Write as _};
 
 use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory as _};
 
 use crate::exit::Failure;
 use crate::terminal;
@@ -79,7 +80,10 @@ pub fn table(header: &[&str], numbers: &[&str], rows: &[Vec<String>]) -> Result<
 /// and different texts look different. Names, keys and values come from other machines and must not control the
 /// terminal.
 pub fn printable(text: &str) -> String {
-    escaped(text, |c| c == '\\', |out, c| out.extend(c.escape_debug()))
+    let escape = |out: &mut String, c: char| {
+        if c.is_ascii() { out.extend(c.escape_debug()) } else { out.extend(c.escape_unicode()) }
+    };
+    escaped(text, |c| c == '\\', escape)
 }
 
 /// Like [`printable`], for bytes. Those that are not UTF-8 text become `\xff` and the like.
@@ -118,10 +122,7 @@ fn is_shown(c: char) -> bool {
     if c.is_ascii() {
         return !c.is_ascii_control();
     }
-    // After a letter, `escape_debug` escapes no other non-ASCII characters than unprintable ones.
-    let mut text = [b'x', 0, 0, 0, 0];
-    let len = c.encode_utf8(&mut text[1..]).len();
-    std::str::from_utf8(&text[..=len]).is_ok_and(|text| text.escape_debug().count() == 2)
+    !matches!(c.general_category_group(), GeneralCategoryGroup::Other | GeneralCategoryGroup::Separator)
 }
 
 /// Formats a number with three digits and an SI prefix, such as `12.3k`.
