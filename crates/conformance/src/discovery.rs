@@ -78,15 +78,18 @@ struct Process {
 impl Process {
     fn start(example: &str, at: usize, version: usize, places: &[String]) -> Self {
         let test = env::current_exe().and_then(|path| path.canonicalize()).expect("the path of the test");
-        let program = test.with_file_name("../examples").join(example).with_extension(env::consts::EXE_EXTENSION);
+        let mut candidates = test
+            .ancestors()
+            .map(|folder| folder.join("examples").join(example).with_extension(env::consts::EXE_EXTENSION));
+        let Some(program) = candidates.find(|program| program.is_file()) else {
+            panic!("the example {example} is missing; `cargo test --workspace --no-run` builds it")
+        };
         let name = format!("web-{at}");
         let endpoint = format!("v{version}");
 
         let mut command = child_command(&program);
         command.args([&name, &endpoint, &places[at]]).args(&places[..CONTACTS]);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap_or_else(|error| {
-            panic!("cannot start {}: {error}; `cargo test --workspace --no-run` builds it", program.display())
-        });
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the example starts");
 
         let output = BufReader::new(child.stdout.take().expect("it is piped"));
         let (sender, lines) = mpsc::channel();

@@ -305,7 +305,7 @@ mod tests {
 
     fn refusal(guard: Guard, method: &Method, headers: &[(&str, &str)]) -> Option<Refusal> {
         let builder = Request::builder().method(method).uri("/v1/info");
-        let request = headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, *value));
+        let request = headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, value.as_bytes()));
         guard.refusal(&request.body(()).unwrap().into_parts().0, None)
     }
 
