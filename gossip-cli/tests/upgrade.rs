@@ -168,8 +168,9 @@ fn lasting(list: &Value) -> Value {
     let mut tasks = list["tasks"].as_array().expect("a list of tasks").clone();
     tasks.sort_by_key(|task| task["task"].to_string());
     for task in &mut tasks {
-        let waits = task["state"] == "waiting";
-        let changes = |field: &str| field.ends_with("_ms") || waits && field == "why";
+        // In these states `why` is the agent's own wording, and not stored text.
+        let is_explained = task["state"] == "waiting" || task["result_gone"] == true;
+        let changes = |field: &str| field.ends_with("_ms") || is_explained && field == "why";
         task.as_object_mut().expect("a task").retain(|field, _| !changes(field));
     }
     tasks.into()

@@ -30,7 +30,10 @@ fn folder() -> PathBuf {
 }
 
 fn add(handle: &Cluster, key: &[u8], amount: i64) {
-    handle.update(SHARED, key, |content, pen| content.counter().add(pen, amount)).unwrap();
+    let options = WriteOptions { expires: Some(WriteOptions::NEVER), ..WriteOptions::default() };
+    handle.with(|node, now| {
+        node.kv_mut(now).update_with(SHARED, key, &options, |content, pen| content.counter().add(pen, amount)).unwrap();
+    });
 }
 
 fn count(handle: &Cluster, key: &[u8]) -> i128 {

@@ -162,6 +162,7 @@ fn the_generated_key_is_not_exported_to_a_network() {
     agent.run(&["invite", "seed.invalid"]).refused(2, &["invite --new seed.invalid"]);
 
     let invite = site.file("b.invite", agent.run(&["invite", agent.addr()]).ok().stdout);
+    fs::set_permissions(&invite, fs::Permissions::from_mode(0o600)).unwrap();
     start(&site, "b", &["--invite-file", &invite]).wait_for_alive(&["a", "b"]);
 }
 
