@@ -15,7 +15,7 @@ fn socket() -> UdpSocket {
 fn options() -> Options {
     let mut config = Config::lan();
     // Another test may be using the TCP port with the socket's number.
-    config.transport.stream = None;
+    config.transport.stream = Some(0);
     Options::new(Identity::new(NodeId::from_name("a"), 1), config)
 }
 

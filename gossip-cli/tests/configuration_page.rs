@@ -11,6 +11,7 @@ const INTRODUCTION: &str = "\
 
 `gossip agent --config FILE` reads these keys from a TOML file. `gossip config default` prints them as a template.
 See also [durations](reference.md#durations-and-lists) and [reloading](operating.md#reloading).
+Rust programs can [read the same keys](adapters.md#configuration-files) into a `Config`, except `[tasks]` and `[agent]`.
 ";
 const TABLE_HEAD: &str = "\n| key | default | meaning |\n|---|---|---|\n";
 

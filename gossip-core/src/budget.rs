@@ -3,7 +3,7 @@
 //! A fixed amount covers the node itself. The rest is divided by weight among the enabled protocols. Unused capacity is
 //! not shared, so an overloaded protocol cannot starve another.
 
-use crate::config::{Config, ConfigError, ExtraConfig};
+use crate::config::{Config, ConfigError};
 
 /// Memory used by an idle node.
 const FIXED_BYTES: usize = 4000 * size_of::<usize>();
@@ -75,10 +75,9 @@ impl Budget {
         rows: usize::MAX,
     };
 
-    /// Divides `memory` bytes into shares, and lowers the limits in `config` accordingly. On error, `config` is
-    /// unchanged.
-    pub(crate) fn divide(memory: usize, config: &mut Config) -> Result<Self, ConfigError> {
-        let unit = unit(memory, config)?;
+    /// Divides `memory` bytes into shares, and lowers the limits in `config` accordingly.
+    pub(crate) fn divide(memory: usize, config: &mut Config) -> Self {
+        let unit = unit(memory, config);
         let budget = Self {
             events: Some(unit * EVENTS),
             keys: unit * KEYS,
@@ -107,9 +106,10 @@ impl Budget {
             lower(&mut config.direct.max_senders, members);
             lower(&mut config.direct.max_payload, budget.direct / 3 * 2);
         }
-        Ok(budget)
+        budget
     }
 
+    #[cfg(any(feature = "broadcast", feature = "direct", feature = "kv"))]
     pub(crate) fn is_set(&self) -> bool {
         self.events.is_some()
     }
@@ -132,18 +132,21 @@ impl Budget {
     }
 }
 
-impl ExtraConfig {
-    /// Validates these settings against `config`, with the same checks as [`crate::Node::set_extra`].
-    ///
-    /// # Errors
+impl Config {
     /// Fails if the memory budget is too small. The error suggests a sufficient size.
-    pub fn validate(&self, config: &Config) -> Result<(), ConfigError> {
-        self.memory.map_or(Ok(()), |memory| unit(memory, config).map(drop))
+    pub(crate) fn validate_budget(&self) -> Result<(), ConfigError> {
+        // A relay queue gets only two units, and must be able to hold one datagram.
+        let min_unit = MIN_UNIT.max(self.transport.datagram_mtu / 2);
+        if self.memory.is_some_and(|memory| unit(memory, self) < min_unit) {
+            let must = "be larger: use 128000 bytes or 100 times transport.datagram_mtu, whichever is greater";
+            return Err(ConfigError { field: "extra.memory", must });
+        }
+        Ok(())
     }
 }
 
 /// Returns how many bytes of the memory budget a protocol gets per unit of weight.
-fn unit(memory: usize, config: &Config) -> Result<usize, ConfigError> {
+fn unit(memory: usize, config: &Config) -> usize {
     let mut fixed = FIXED_BYTES;
     let mut weights = MEMBERS + EVENTS + RELAY + TABLES;
     if has_broadcast(config) {
@@ -157,13 +160,7 @@ fn unit(memory: usize, config: &Config) -> Result<usize, ConfigError> {
         weights += DIRECT;
     }
 
-    let unit = memory.saturating_sub(fixed) / weights;
-    // A relay queue gets only `2 * unit` bytes, and must be able to hold one datagram.
-    if unit < MIN_UNIT.max(config.transport.datagram_mtu / 2) {
-        let must = "be larger: use 128000 bytes or 100 times transport.datagram_mtu, whichever is greater";
-        return Err(ConfigError { field: "extra.memory", must });
-    }
-    Ok(unit)
+    memory.saturating_sub(fixed) / weights
 }
 
 fn has_broadcast(config: &Config) -> bool {

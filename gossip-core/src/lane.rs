@@ -9,6 +9,6 @@ pub enum Lane {
     /// For small, latency-sensitive packets. Each is one datagram of at most `transport.datagram_mtu` bytes.
     Datagram,
     /// For large packets that can tolerate delay. Each is one frame of at most `transport.stream` bytes. This lane is
-    /// used only if `transport.stream` is set.
+    /// used only if `transport.stream` is above 0.
     Stream,
 }

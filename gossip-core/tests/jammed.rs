@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use gossip_core::kv::{Blob, KvError, Scope};
-use gossip_core::{Config, ExtraConfig, Instant, Node};
+use gossip_core::{Config, Instant, Node};
 
 use crate::cluster::Cluster;
 
@@ -40,14 +40,12 @@ fn file(name: &str) -> PathBuf {
 
 fn start(cluster: &mut Cluster, at: u64, generation: u64, limit: Limit) {
     let mut config = Config::lan();
-    let mut extra = ExtraConfig::default();
     match limit {
-        Limit::Memory => extra = extra.with_memory(1_000_000),
+        Limit::Memory => config.memory = Some(1_000_000),
         Limit::Entries => config.kv.max_entries = 200,
         Limit::ValueSize => config.kv.max_value = 4096,
     }
     cluster.start(at, generation, config);
-    cluster.node(at).set_extra(&extra).unwrap();
 }
 
 fn reopen(name: &str, limit: Limit, second: SecondMember) -> Cluster {

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gossip_core::Config;
 use gossip_core::config::TransportConfig;
-use gossip_core::{Config, ExtraConfig};
 #[cfg(feature = "encryption")]
 use gossip_core::{KeyPair, Keyring, Roster};
 use gossip_member::Profile;
@@ -45,7 +45,6 @@ pub(crate) struct Wishes {
     pub(crate) has_own_thread: bool,
     pub(crate) relay_limit: u64,
     pub(crate) drain_time: Option<Duration>,
-    pub(crate) extra: ExtraConfig,
     #[cfg(feature = "encryption")]
     pub(crate) secrets: Secrets,
     #[cfg(feature = "tasks")]
@@ -109,7 +108,6 @@ impl<T: Transport> Builder<T> {
             has_own_thread: false,
             relay_limit: gossip_core::DEFAULT_RELAY_LIMIT,
             drain_time: None,
-            extra: ExtraConfig::default(),
             #[cfg(feature = "encryption")]
             secrets: Secrets::default(),
             #[cfg(feature = "tasks")]
@@ -181,20 +179,14 @@ impl<T: Transport> Builder<T> {
         self
     }
 
-    /// Sets the timing and the limits of the node. Defaults to [`Config::lan`].
+    /// Sets the timing, the limits and the memory budget of the node. Defaults to [`Config::lan`].
     pub fn config(mut self, config: Config) -> Self {
         self.wishes.plan.config = config;
         self
     }
 
-    /// Sets additional node settings, such as the memory budget.
-    pub fn extra(mut self, extra: ExtraConfig) -> Self {
-        self.wishes.extra = extra;
-        self
-    }
-
     /// Enables or disables the stream lane. It is enabled by default, and carries large payloads over TCP on the same
-    /// port.
+    /// port. If `transport.stream` in the [configuration](Self::config) is 0, the lane stays disabled.
     pub fn stream_lane(mut self, is_on: bool) -> Self {
         self.wishes.has_stream_lane = is_on;
         self
@@ -382,8 +374,8 @@ impl Wishes {
         self.plan.binds_like_contact &= !self.is_bound;
         let config = &mut self.plan.config;
         config.cluster = self.cluster.take().unwrap_or_else(|| config.cluster.clone());
-        config.transport.stream =
-            config.transport.stream.or(Some(TransportConfig::FRAME)).filter(|_| self.has_stream_lane);
+        config.transport.stream.get_or_insert(TransportConfig::FRAME);
+        config.transport.stream = config.transport.frame_limit().filter(|_| self.has_stream_lane);
         config.validate().map_err(|error| Error::invalid(format!("invalid configuration: {error}")))?;
         Profile::new(&self.name, self.tags.clone()).map_err(Error::of_profile)?;
         #[cfg(feature = "encryption")]

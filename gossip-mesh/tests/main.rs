@@ -4,6 +4,7 @@ mod agreed;
 mod cold_starts;
 mod committee;
 mod committee_handle;
+mod config_files;
 mod draining;
 mod errors;
 mod habits;

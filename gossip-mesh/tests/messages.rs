@@ -5,7 +5,7 @@ use gossip_core::kv::Scope;
 use gossip_handle::EventFilter;
 use gossip_mesh::messages::{Message, SendOptions};
 use gossip_mesh::testing::Network;
-use gossip_mesh::{Bytes, Config, ErrorKind, Event, EventBatch, ExtraConfig, Result, Subscription};
+use gossip_mesh::{Bytes, Config, ErrorKind, Event, EventBatch, Result, Subscription};
 
 use crate::S;
 
@@ -160,7 +160,7 @@ fn a_stuck_reader_of_events_is_told_once_and_both_members_show_it() {
 #[test]
 fn lost_changes_of_keys_are_no_gap_in_a_topic() {
     Network::run(7, async |net| {
-        let a = net.member("a").extra(ExtraConfig::default().with_memory(1_000_000)).start().await?;
+        let a = net.member("a").config(Config { memory: Some(1_000_000), ..Config::lan() }).start().await?;
         let mut messages = a.topic("t").subscribe();
         a.handle().with(|node, now| {
             (0..5000).for_each(|_| _ = node.kv_mut(now).set(Scope::Shared, b"k", b"v").unwrap());

@@ -1,6 +1,6 @@
 //! Tests of whole clusters.
 
-use gossip_adapter_libp2p::{Behaviour, Error, SnapshotError};
+use gossip_adapter_libp2p::{Admission, Behaviour, Config, Error, SnapshotError};
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Status};
 
@@ -127,9 +127,9 @@ async fn who_leaves_is_known_to_have_left_and_who_is_gone_is_held_down() {
 async fn a_node_without_a_stream_lane_gets_all_by_datagrams() {
     let count = sized(200, 500);
     let full = full(count).await;
-    let mut without = config();
-    without.node.transport.stream = None;
-    let empty = Running::with(without).await;
+    let mut without = config().node;
+    without.transport.stream = Some(0);
+    let empty = Running::with(Config::new(without, Admission::anyone())).await;
     empty.join(full.addr_with_peer());
     until(&empty.handle, "all keys", |cluster| keys(cluster) == count as usize).await;
     assert_eq!(full.handle.stats().frames_sent, 0);

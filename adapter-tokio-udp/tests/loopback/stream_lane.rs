@@ -1,10 +1,10 @@
 //! Frames over TCP between members, and invalid connections to the same port.
 
 use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
-use gossip_adapter_tokio_udp::{BindError, TransportStats, UdpNode, bind};
+use gossip_adapter_tokio_udp::{BindError, Options, TransportStats, UdpNode, bind, from_sockets};
 use gossip_conformance::timeouts::LIMIT;
 use gossip_conformance::unused_addr;
 use gossip_core::Config;
@@ -248,6 +248,18 @@ async fn a_port_that_is_taken_for_tcp_is_named_with_a_hint() {
     let mut without = options("a", 1);
     without.config.transport.stream = None;
     assert!(bind(addr, without).await.is_ok());
+}
+
+#[tokio::test]
+async fn a_configuration_file_decides_whether_a_tcp_port_is_opened() {
+    for (text, listens) in [("{}", true), (r#"{ "transport": { "stream": 0 } }"#, false)] {
+        let options = || Options::named("a", serde_json::from_str(text).unwrap());
+        let bound = bind(unused_addr(), options()).await.unwrap();
+        let adopted = from_sockets(UdpSocket::bind(unused_addr()).unwrap(), None, options()).unwrap();
+        for node in [bound, adopted] {
+            assert_eq!(TcpStream::connect(node.local_addr()).is_ok(), listens, "{text}");
+        }
+    }
 }
 
 #[test]

@@ -1,19 +1,8 @@
-//! Durations in options and in the configuration file: `500ms`, `1.5s`, `5min`, `1h 30m`.
+//! Durations in options, rounded up to milliseconds: `500ms`, `1.5s`, `5min`, `1h 30m`.
 
 use std::time::Duration;
 
-use crate::decimal;
-
-/// The spellings of each unit, and its microseconds.
-const UNITS: [(&[&str], u64); 7] = [
-    (&["us", "µs", "μs", "usec", "usecs", "microsecond", "microseconds"], 1),
-    (&["ms", "msec", "msecs", "millis", "millisecond", "milliseconds"], 1_000),
-    (&["s", "sec", "secs", "second", "seconds"], 1_000_000),
-    (&["m", "min", "mins", "minute", "minutes"], 60_000_000),
-    (&["h", "hr", "hrs", "hour", "hours"], 3_600_000_000),
-    (&["d", "day", "days"], 86_400_000_000),
-    (&["w", "week", "weeks"], 604_800_000_000),
-];
+use gossip_core::config::parse_micros;
 
 const FORMS: &str = "ms, s, m or h, such as 500ms or 5s; 1.5s, 1h30m and 7d are also valid";
 
@@ -32,37 +21,6 @@ pub fn parse_or_zero(text: &str) -> Result<Duration, String> {
 /// Parses a duration and rounds it up to whole milliseconds, the unit used in requests.
 fn in_millis(text: &str) -> Option<Duration> {
     parse_micros(text)?.div_ceil(1000).try_into().ok().map(Duration::from_millis)
-}
-
-/// Parses terms with descending units, such as `1h 30m`, into microseconds. Extends the library's syntax with fractions
-/// and more unit spellings.
-pub fn parse_micros(text: &str) -> Option<u128> {
-    let mut rest = text.trim();
-    if let Some(micros) = gossip_core::config::parse_micros(rest) {
-        return Some(micros);
-    }
-
-    let mut micros = 0_u128;
-    let mut last_size = u64::MAX;
-    loop {
-        let (number, tail) = decimal::split(rest);
-        let (unit, tail) = tail.split_at(tail.find(decimal::is_part).unwrap_or(tail.len()));
-        let size = micros_of(unit.trim()).filter(|size| *size < last_size)?;
-        micros = micros.checked_add(decimal::scale(number, size)?)?;
-        if tail.is_empty() {
-            return Some(micros);
-        }
-        rest = tail;
-        last_size = size;
-    }
-}
-
-fn micros_of(unit: &str) -> Option<u64> {
-    // This is a month in systemd, and a minute elsewhere.
-    if unit == "M" {
-        return None;
-    }
-    UNITS.into_iter().find(|(names, _)| names.iter().any(|name| name.eq_ignore_ascii_case(unit))).map(|(_, size)| size)
 }
 
 #[cfg(test)]
@@ -104,13 +62,6 @@ mod tests {
             [("1.1s", 1_100), (".5s", 500), ("5min", 300_000), ("1h 30m", 5_400_000), (" 2 Hours ", 7_200_000)]
         {
             assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
-        }
-    }
-
-    #[test]
-    fn the_forms_of_the_library_mean_the_same() {
-        for text in ["0", "0s", "007us", "1 h", "1d2h3m4s5ms6us", "18446744073709551615d"] {
-            assert_eq!(parse_micros(text), gossip_core::config::parse_micros(text), "{text}");
         }
     }
 }

@@ -4,7 +4,6 @@
 
 #[doc(hidden)]
 pub mod catalogue;
-mod decimal;
 #[doc(hidden)]
 pub mod duration;
 #[doc(hidden)]

@@ -10,7 +10,7 @@ use gossip_committee::registry::Client;
 use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::reserved::{port, topic};
 use gossip_core::wire::direct::PORTS;
-use gossip_core::{Config, ConfigError, ExtraConfig, Identity, Instant, Layer as _, Node, NodeId, Peer, SnapshotError};
+use gossip_core::{Config, ConfigError, Identity, Instant, Layer as _, Node, NodeId, Peer, SnapshotError};
 #[cfg(feature = "identities")]
 use gossip_core::{KeyPair, Keyring, Roster};
 #[cfg(feature = "tasks")]
@@ -53,8 +53,6 @@ pub struct Settings<P> {
     pub has_fixed_address: bool,
     /// The node's configuration.
     pub config: Config,
-    /// Additional node settings, such as the memory budget.
-    pub extra: ExtraConfig,
     /// The Unix time in milliseconds.
     pub unix_ms: u64,
     /// The keys that encrypt and authenticate all packets.
@@ -126,7 +124,6 @@ impl<P> Settings<P> {
             addr,
             has_fixed_address: false,
             config,
-            extra: ExtraConfig::default(),
             unix_ms,
             #[cfg(feature = "identities")]
             keyring: None,
@@ -369,7 +366,6 @@ fn new_node<P: Peer>(settings: &Settings<P>, seed: [u8; 32], now: Instant) -> Re
     add_reserved_topics(&mut config.broadcast.topics);
     let mut node = Node::new(identity, settings.addr.clone(), config, seed, now).map_err(OpenError::Config)?;
     node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
-    node.set_extra(&settings.extra).map_err(OpenError::Config)?;
     node.handle_wall_clock(now, settings.unix_ms);
 
     #[cfg(feature = "access")]

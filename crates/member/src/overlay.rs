@@ -1,4 +1,4 @@
-//! Overrides fields of a [`Config`] by their TOML paths, for the agent's configuration file and simulator scenarios.
+//! Deserialises a [`Config`] for the agent and the simulator, with errors that name the key and suggest a spelling.
 //!
 //! This module is not public API. Use `gossip_sim::config` instead.
 
@@ -16,44 +16,62 @@ pub struct BadKey {
     pub problem: String,
 }
 
-/// Returns `base` with the fields in `table` changed.
-pub fn overlay(base: &Config, table: &Table) -> Result<Config, BadKey> {
-    let mut merged = as_table(base)?;
-    let mut config = base.clone();
-    let mut leaves = Vec::new();
-    collect(table, "", &mut leaves);
-    // Fields are set one at a time, so that an error can only belong to the current key.
-    for (key, value) in leaves {
-        put(&mut merged, &key, value.clone()).map_err(|()| unknown(base, &key))?;
-        config = merged.clone().try_into().map_err(|error: toml::de::Error| {
-            if error.message().starts_with("unknown field") {
-                return unknown(base, &key);
-            }
-            BadKey { key: key.clone(), problem: format!("{value} is not a valid value: {}", error.message()) }
-        })?;
+/// Deserialises and validates a configuration. Keys may be nested, or quoted with dots as in `"kv.fanout"`.
+pub fn read(table: &Table) -> Result<Config, BadKey> {
+    let mut document = Table::new();
+    if let Some(preset) = table.get("preset") {
+        set(&mut document, "preset", preset)?;
     }
+    apply(document, leaves(table).into_iter().filter(|(key, _)| key != "preset"))
+}
+
+/// Like [`read`], but starts from `base` instead of a preset.
+pub fn overlay(base: &Config, table: &Table) -> Result<Config, BadKey> {
+    apply(as_table(base)?, leaves(table))
+}
+
+fn apply(mut document: Table, settings: impl IntoIterator<Item = (String, Value)>) -> Result<Config, BadKey> {
+    let known = paths(&Config::default());
+    for (key, value) in settings {
+        if !known.contains(&key) {
+            return Err(unknown(&known, &key));
+        }
+        set(&mut document, &key, &value)?;
+    }
+
+    let config = document.try_into::<Config>();
+    let config = config.map_err(|error| BadKey { key: String::new(), problem: error.message().to_owned() })?;
     config
         .validate()
         .map_err(|error| BadKey { key: error.field.to_owned(), problem: format!("must {}", error.must) })?;
     Ok(config)
 }
 
-/// Lists the dotted paths of all fields of a configuration.
-pub fn paths(config: &Config) -> Vec<String> {
-    let mut leaves = Vec::new();
-    if let Ok(table) = as_table(config) {
-        collect(&table, "", &mut leaves);
+/// Adds a setting to a document. It is deserialised alone first, so that an error can only belong to its key.
+fn set(document: &mut Table, key: &str, value: &Value) -> Result<(), BadKey> {
+    let mut alone = Table::new();
+    put(&mut alone, key, value.clone());
+    if let Err(error) = alone.try_into::<Config>() {
+        return Err(BadKey {
+            key: key.to_owned(),
+            problem: format!("{value} is not a valid value: {}", error.message()),
+        });
     }
-    leaves.into_iter().map(|(key, _)| key).collect()
+    put(document, key, value.clone());
+    Ok(())
 }
 
-/// Returns the value of each field by its dotted path.
+/// Lists the dotted paths of all fields of a configuration.
+pub fn paths(config: &Config) -> Vec<String> {
+    // TOML omits a field that is unset.
+    let mut complete = config.clone();
+    complete.transport.stream.get_or_insert(0);
+    leaves(&as_table(&complete).unwrap_or_default()).into_iter().map(|(key, _)| key).collect()
+}
+
+/// Returns the value of each field that is set, by its dotted path.
 pub fn values(config: &Config) -> BTreeMap<String, Value> {
-    let mut leaves = Vec::new();
-    if let Ok(table) = as_table(config) {
-        collect(&table, "", &mut leaves);
-    }
-    leaves.into_iter().collect()
+    leaves(&as_table(config).unwrap_or_default()).into_iter().collect()
 }
 
 fn as_table(config: &Config) -> Result<Table, BadKey> {
@@ -61,33 +79,32 @@ fn as_table(config: &Config) -> Result<Table, BadKey> {
     Table::try_from(config).map_err(|error| BadKey { key: String::new(), problem: error.to_string() })
 }
 
-fn collect(table: &Table, prefix: &str, leaves: &mut Vec<(String, Value)>) {
+/// Returns the values in a table and its subtables, with their dotted paths.
+fn leaves(table: &Table) -> Vec<(String, Value)> {
+    let mut found = Vec::new();
     for (key, value) in table {
-        let path = if prefix.is_empty() { key.clone() } else { format!("{prefix}.{key}") };
         match value {
-            Value::Table(inner) => collect(inner, &path, leaves),
-            leaf => leaves.push((path, leaf.clone())),
+            Value::Table(inner) => {
+                found.extend(leaves(inner).into_iter().map(|(path, leaf)| (format!("{key}.{path}"), leaf)));
+            }
+            leaf => found.push((key.clone(), leaf.clone())),
         }
+    }
+    found
+}
+
+/// Sets the value at the path of a known setting, and creates the tables that lead to it.
+fn put(table: &mut Table, path: &str, value: Value) {
+    let Some((head, rest)) = path.split_once('.') else {
+        table.insert(path.to_owned(), value);
+        return;
+    };
+    if let Value::Table(inner) = table.entry(head).or_insert_with(|| Table::new().into()) {
+        put(inner, rest, value);
     }
 }
 
-/// Sets the value at a path. Fails if the path ends at a table or passes through a non-table value.
-fn put(table: &mut Table, path: &str, value: Value) -> Result<(), ()> {
-    match path.split_once('.') {
-        None if table.get(path).is_some_and(Value::is_table) => Err(()),
-        None => {
-            table.insert(path.to_owned(), value);
-            Ok(())
-        }
-        Some((head, rest)) => match table.get_mut(head) {
-            Some(Value::Table(inner)) => put(inner, rest, value),
-            _ => Err(()),
-        },
-    }
-}
-
-fn unknown(base: &Config, key: &str) -> BadKey {
-    let known = paths(base);
+fn unknown(known: &[String], key: &str) -> BadKey {
     let inner = format!("{key}.");
     let problem = if known.iter().any(|path| path.starts_with(&inner)) {
         "is a table of keys, not a value".to_owned()

@@ -89,7 +89,7 @@ fn the_limit_of_keys_names_the_setting_that_is_lower() {
     let limit_with = |max_entries| {
         let mut settings = settings("a", 1, 1);
         settings.config.kv.max_entries = max_entries;
-        settings.extra.memory = Some(4_000_000);
+        settings.config.memory = Some(4_000_000);
         let Alone { member, now, .. } = Alone::open(settings, Stored::default());
         member.services.limits(&member.node, now).into_iter().find(|limit| limit.name == "keys").unwrap()
     };

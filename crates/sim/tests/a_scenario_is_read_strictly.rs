@@ -107,6 +107,7 @@ fn a_mistake_is_named_with_file_line_and_key() {
         (4, "preset = \"LAN\"", "f.toml:4: preset:", "local, lan or wan"),
         (4, "perset = \"lan\"", "f.toml:4: perset:", "did you mean `preset`?"),
         (6, "\"membership.fanuot\" = 3", "f.toml:6: config.membership.fanuot:", "`membership.fanout`"),
+        (6, "preset = \"wan\"", "f.toml:6: config.preset:", "unknown key"),
         (6, "membership.fanout = 99", "f.toml:6: config.membership.fanout:", "between 1 and 16"),
         (6, "\"membership.probe_interval\" = \"1\"", "f.toml:6: config.membership.probe_interval:", "no duration"),
         (8, "latency = \"5ms\"", "f.toml:8: network.latency:", "table"),
@@ -173,7 +174,7 @@ fn a_mistake_in_an_event_is_named_too() {
             "0 to 1",
         ),
         (23, "clock = { count = 1 }", "f.toml:23: event[0].clock:", "which clock"),
-        (23, "clock = { count = 1, wall = \"+1 day\" }", "f.toml:23: event[0].clock.wall:", "no duration"),
+        (23, "clock = { count = 1, wall = \"+1 moon\" }", "f.toml:23: event[0].clock.wall:", "no duration"),
         (
             23,
             "clock = { count = 1, monotonic = \"-1m\" }",

@@ -44,7 +44,7 @@ pub fn from_sockets<R: Runtime>(
     let adopt = |bind, scope| {
         let socket = Socket::adopt(socket.into(), addr, scope, options.socket_buffer, |it| runtime.datagrams(it));
         let socket = socket.map_err(|source| BindError::Socket { bind, source })?;
-        let listener = options.config.transport.stream.map(|_| match listener {
+        let listener = options.config.transport.frame_limit().map(|_| match listener {
             Some(listener) => runtime.listener(adopt_listener(listener, addr.port())?),
             None => runtime.listener(listen(bind, scope)?),
         });
@@ -75,7 +75,7 @@ impl Bound {
     /// # Errors
     /// See [`BindError`].
     pub fn open<R: Runtime>(runtime: &R, addr: SocketAddr, options: &Options) -> Result<Self, BindError> {
-        let has_stream = options.config.transport.stream.is_some();
+        let has_stream = options.config.transport.frame_limit().is_some();
         Self::new(runtime, addr, options, |bind, scope| open(runtime, bind, scope, options.socket_buffer, has_stream))
     }
 
@@ -112,7 +112,7 @@ impl Bound {
         let launcher = Launcher {
             sockets: opener.add_shards(socket).map_err(refused)?,
             opener,
-            listener: listener.zip(options.config.transport.stream),
+            listener: listener.zip(options.config.transport.frame_limit()),
             bound,
             advertised,
             is_guessed,

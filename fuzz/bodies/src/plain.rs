@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossip_core::kv::Scope;
 use gossip_core::wire::kv::{Entry, Previous, State};
 use gossip_core::wire::{ClusterKey, Writer, tag};
-use gossip_core::{Config, Event, ExtraConfig, Identity, Instant, Lane, Node, NodeId};
+use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId};
 
 use crate::input::Input;
 
@@ -24,8 +24,7 @@ pub fn plain(bytes: &[u8]) {
     config.kv.max_value = MAX_VALUE;
     config.kv.max_entries = 16 + input.below(64);
     config.kv.tombstone_ttl = Duration::from_secs(60);
-    let mut nodes = [ExtraConfig::default(), ExtraConfig::default().with_memory(1 << 30)]
-        .map(|extra| start(config.clone(), &extra));
+    let mut nodes = [None, Some(1 << 30)].map(|memory| start(Config { memory, ..config.clone() }));
 
     let mut now = Instant::ZERO;
     while !input.is_empty() {
@@ -39,9 +38,8 @@ pub fn plain(bytes: &[u8]) {
     }
 }
 
-fn start(config: Config, extra: &ExtraConfig) -> Node<u64> {
+fn start(config: Config) -> Node<u64> {
     let mut node = Node::new(ME, 1, config, [1; 32], Instant::ZERO).expect("the configuration is valid");
-    node.set_extra(extra).expect("the budget is large");
     _ = node.recover(Instant::ZERO).finish();
     // A node accepts writes from its contact.
     node.join(Instant::ZERO, 2).expect("it is running");
@@ -125,7 +123,7 @@ mod tests {
 
     #[test]
     fn a_delta_reaches_the_store() {
-        let mut node = start(Config::lan(), &ExtraConfig::default());
+        let mut node = start(Config::lan());
         step(&mut node, Instant::ZERO + Duration::from_secs(600), &mut Input::new(&[4; 64]));
         assert_eq!(node.kv().len(), 1);
     }

@@ -160,7 +160,7 @@ fn overlay(file: &mut File, args: &AgentArgs) -> Result<Vec<String>, Failure> {
         overridden.push("cluster".to_string());
     }
     if args.no_stream {
-        file.node.transport.stream = None;
+        file.node.transport.stream = Some(0);
         overridden.push("transport.stream".to_string());
     }
     if let Some(format) = args.log_format {

@@ -46,8 +46,6 @@ fn builder(args: &AgentArgs, settings: &Settings) -> Builder {
         .join(&file.agent.join)
         .inbox()
         .config(file.node.clone())
-        .extra(file.extra.clone())
-        .stream_lane(file.node.transport.stream.is_some())
         .relay_limit(file.agent.relay_bytes_per_second)
         .drain_time(file.agent.drain_time())
         .max_delayed(file.tasks.max_delayed)

@@ -10,11 +10,11 @@ mod units;
 use std::fmt::Display;
 use std::path::Path;
 
+use gossip_core::Config;
 use gossip_core::config::TransportConfig;
-use gossip_core::{Config, ExtraConfig};
 use gossip_member::overlay;
 use serde::Serialize;
-use toml::{Table, Value};
+use toml::Table;
 
 use crate::exit::Failure;
 use crate::{output, textfile};
@@ -31,26 +31,20 @@ const MAX_FILE: u64 = 1 << 20;
 pub(crate) struct File {
     #[serde(flatten)]
     pub(crate) node: Config,
-    pub(crate) extra: ExtraConfig,
     pub(crate) tasks: TasksTable,
     pub(crate) agent: AgentTable,
 }
 
 impl Default for File {
     fn default() -> Self {
-        Self {
-            node: with_stream(Config::default()),
-            extra: ExtraConfig::default(),
-            tasks: TasksTable::default(),
-            agent: AgentTable::default(),
-        }
+        Self { node: with_stream(Config::default()), tasks: TasksTable::default(), agent: AgentTable::default() }
     }
 }
 
-/// Turns on the stream lane, which is the default of agents.
-fn with_stream(preset: Config) -> Config {
-    let transport = TransportConfig { stream: Some(TransportConfig::FRAME), ..preset.transport };
-    Config { transport, ..preset }
+/// Enables the stream lane unless the file has set it, so that the agent reports the value in effect.
+fn with_stream(mut config: Config) -> Config {
+    config.transport.stream.get_or_insert(TransportConfig::FRAME);
+    config
 }
 
 /// Output of `gossip config default`.
@@ -85,27 +79,13 @@ pub(crate) fn parse(text: &str) -> Result<File, Problem> {
         let advice = if text.trim_start().starts_with('{') { "TOML, not JSON" } else { "valid TOML" };
         Problem { line, message: format!("{}; the configuration must be {advice}", error.message()) }
     })?;
-    units::normalise(&mut table, "").map_err(|(key, what)| problem(text, &key, what))?;
-    let base = preset(text, table.remove("preset"))?;
-    let agent = match table.remove("agent") {
-        Some(value) => AgentTable::read(value).map_err(|(key, what)| problem(text, &key, what))?,
-        None => AgentTable::default(),
-    };
-    let tasks = table.remove("tasks").unwrap_or_else(|| Table::new().into());
-    let extra = table.remove("extra").unwrap_or_else(|| Table::new().into());
-    let node = overlay::overlay(&base, &table).map_err(|error| problem(text, &error.key, &error.problem))?;
-    let tasks = TasksTable::read(tasks).map_err(|(key, what)| problem(text, &key, what))?;
-    let extra: ExtraConfig = table::read("extra", extra).map_err(|(key, what)| problem(text, &key, what))?;
-    extra.validate(&node).map_err(|error| problem(text, error.field, format_args!("must {}", error.must)))?;
-    Ok(File { node, extra, tasks, agent })
-}
+    let mut take = |name| table.remove(name).unwrap_or_else(|| Table::new().into());
+    let (agent, tasks) = (take("agent"), take("tasks"));
 
-fn preset(text: &str, name: Option<Value>) -> Result<Config, Problem> {
-    let Some(name) = name else { return Ok(with_stream(Config::default())) };
-    name.as_str()
-        .and_then(Config::preset)
-        .map(with_stream)
-        .ok_or_else(|| problem(text, "preset", format_args!("must be \"local\", \"lan\" or \"wan\", not {name}")))
+    let agent = AgentTable::read(agent).map_err(|(key, what)| problem(text, &key, what))?;
+    let node = overlay::read(&table).map_err(|error| problem(text, &error.key, &error.problem))?;
+    let tasks = TasksTable::read(tasks).map_err(|(key, what)| problem(text, &key, what))?;
+    Ok(File { node: with_stream(node), tasks, agent })
 }
 
 fn problem(text: &str, key: &str, problem: impl Display) -> Problem {
@@ -144,9 +124,7 @@ mod tests {
         let agent = agent.keys().map(|key| format!("agent.{key}"));
         let tasks = Table::try_from(TasksTable::default()).unwrap();
         let tasks = tasks.keys().map(|key| format!("tasks.{key}"));
-        let extra = Table::try_from(ExtraConfig::default()).unwrap();
-        let extra = extra.keys().map(|key| format!("extra.{key}"));
-        for path in overlay::paths(&Config::default()).into_iter().chain(agent).chain(tasks).chain(extra) {
+        for path in overlay::paths(&Config::default()).into_iter().chain(agent).chain(tasks) {
             assert!(spans::line_of(&template, &path).is_some(), "{path}");
         }
     }
@@ -166,8 +144,8 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_lane_of_0_bytes_is_none() {
-        assert_eq!(parse("[transport]\nstream = 0\n").unwrap().node.transport.stream, None);
+    fn a_stream_lane_of_0_bytes_stays_disabled() {
+        assert_eq!(parse("[transport]\nstream = 0\n").unwrap().node.transport.stream, Some(0));
         assert_eq!(parse("[transport]\nstream = 5000\n").unwrap().node.transport.stream, Some(5000));
         let (line, message) = refusal("[transport]\nstream = 100\n");
         assert!(line == Some(2) && message.contains("transport.stream"), "{message}");
@@ -223,7 +201,7 @@ mod tests {
 
     #[test]
     fn a_memory_budget_is_read_and_checked_with_its_line() {
-        assert_eq!(parse("[extra]\nmemory = 64_000_000\n").unwrap().extra.memory, Some(64_000_000));
+        assert_eq!(parse("[extra]\nmemory = 64_000_000\n").unwrap().node.memory, Some(64_000_000));
         let (line, message) = refusal("[extra]\nmemory = 64\n");
         assert!(line == Some(2) && message.starts_with("extra.memory: must be larger"), "{message}");
     }
@@ -232,7 +210,7 @@ mod tests {
     fn an_unknown_preset_is_refused_with_its_line() {
         let (line, message) = refusal("\npreset = \"moon\"");
         assert_eq!(line, Some(2));
-        assert!(message.contains("moon"), "{message}");
+        assert!(message.contains("moon") && message.contains(r#""local", "lan" or "wan""#), "{message}");
     }
 
     #[test]

@@ -11,7 +11,9 @@ pub(super) type Refusal = (String, String);
 
 /// Parses the table with this name. All its fields must have defaults.
 pub(super) fn read<T: DeserializeOwned>(name: &str, value: Value) -> Result<T, Refusal> {
-    let Value::Table(table) = value else { return Err((name.into(), "must be a table".into())) };
+    let Value::Table(mut table) = value else { return Err((name.into(), "must be a table".into())) };
+    super::units::normalise(name, &mut table)?;
+
     // Each key is parsed alone first, to find the key that an error belongs to.
     for (key, value) in &table {
         let alone = Table::from_iter([(key.clone(), value.clone())]);

@@ -1,61 +1,28 @@
-//! Rewrites the sizes and durations of a file into the plain forms that the libraries read.
+//! Rewrites the sizes in the tables `[agent]` and `[tasks]` into integers.
 
-use gossip_cli_common::{duration, size};
-use gossip_core::Config;
-use gossip_core::config::parse_duration;
-use gossip_member::overlay;
+use gossip_cli_common::size;
 use toml::{Table, Value};
 
 use super::table::Refusal;
 
-/// The settings in bytes whose names do not say so.
-const SIZES: [&str; 7] = [
-    "direct.max_payload",
-    "extra.memory",
-    "kv.max_value",
-    "membership.max_metadata",
-    "tasks.max_payload",
-    "transport.datagram_mtu",
-    "transport.stream",
-];
-
-/// Rewrites the values of a table. `prefix` is its dotted path with a final dot, or empty for the whole file.
-pub(super) fn normalise(table: &mut Table, prefix: &str) -> Result<(), Refusal> {
+/// Rewrites the values of the table with this name.
+pub(super) fn normalise(name: &str, table: &mut Table) -> Result<(), Refusal> {
     for (key, value) in table.iter_mut() {
-        let path = format!("{prefix}{key}");
-        match value {
-            // Users choose the keys of tags.
-            Value::Table(inner) if path != "agent.tags" => normalise(inner, &format!("{path}."))?,
-            Value::String(text) => match plain(&path, text) {
-                Ok(Some(rewritten)) => *value = rewritten,
-                Ok(None) => {}
-                Err(problem) => return Err((path, problem)),
-            },
-            _ => {}
-        }
+        let Value::String(text) = &*value else { continue };
+        let bytes = if key.ends_with("_bytes_per_second") {
+            size::parse_rate(text)
+        } else if key.ends_with("_bytes") || key == "max_payload" {
+            size::parse(text)
+        } else {
+            continue;
+        };
+
+        let refusal = |problem| (format!("{name}.{key}"), problem);
+        let bytes = bytes.map_err(|hint| refusal(format!("{text:?} is not a valid size: {hint}")))?;
+        let bytes = i64::try_from(bytes).map_err(|_| refusal(format!("{text:?} is too large")))?;
+        *value = Value::Integer(bytes);
     }
     Ok(())
-}
-
-/// Returns `None` for a text that stays as it is.
-fn plain(path: &str, text: &str) -> Result<Option<Value>, String> {
-    let bytes = if path.ends_with("_bytes_per_second") {
-        size::parse_rate(text)
-    } else if path.ends_with("_bytes") || SIZES.contains(&path) {
-        size::parse(text)
-    } else {
-        let micros = duration::parse_micros(text).filter(|micros| u64::try_from(*micros).is_ok() && is_duration(path));
-        return Ok(micros.map(|micros| Value::String(format!("{micros}us"))));
-    };
-    let bytes = bytes.map_err(|hint| format!("{text:?} is not a valid size: {hint}"))?;
-    let bytes = i64::try_from(bytes).map_err(|_| format!("{text:?} is too large"))?;
-    Ok(Some(Value::Integer(bytes)))
-}
-
-/// Whether the default of a node's setting is a duration.
-fn is_duration(path: &str) -> bool {
-    let defaults = overlay::values(&Config::default());
-    defaults.get(path).and_then(Value::as_str).and_then(parse_duration).is_some()
 }
 
 #[cfg(test)]

@@ -3,13 +3,16 @@
 mod ablation;
 mod broadcast;
 mod direct;
-mod extra;
+#[cfg(feature = "serde")]
+mod document;
 mod kv;
 mod membership;
 #[cfg(feature = "serde")]
 mod serde_duration;
 #[cfg(feature = "serde")]
-mod serde_or_zero;
+mod setting;
+#[cfg(feature = "serde")]
+mod units;
 
 use crate::lane::Lane;
 use alloc::string::String;
@@ -23,11 +26,10 @@ pub(crate) use ablation::Safeguard;
 pub use ablation::Safeguard;
 pub use broadcast::{BroadcastConfig, BroadcastMode};
 pub use direct::DirectConfig;
-pub use extra::ExtraConfig;
 pub use kv::KvConfig;
 pub use membership::{MembershipConfig, SuspicionConfig};
 #[cfg(feature = "serde")]
-pub use serde_duration::{parse_duration, parse_micros};
+pub use units::{parse_duration, parse_micros, parse_rate, parse_size};
 
 /// Maximum length of the cluster label in bytes.
 pub const MAX_CLUSTER_LABEL: usize = 64;
@@ -35,10 +37,33 @@ pub const MAX_CLUSTER_LABEL: usize = 64;
 /// The configuration of a node. Start from a preset and change what you need. [`crate::Node::new`] rejects invalid
 /// values.
 ///
+/// ```
+/// # use gossip_core::Config;
+/// let config = Config { cluster: "search".into(), memory: Some(4_000_000), ..Config::wan() };
+/// ```
+///
+/// Later releases may add fields to this struct and to its parts, so end every struct literal with `..` and a default.
+///
 /// All members of a cluster must use the same label. Other settings may differ between members, but timeouts and
 /// intervals should be of the same order of magnitude.
+///
+/// # Configuration files
+/// With the `serde` feature, a `Config` can be read from TOML, JSON or any other self-describing format, either alone
+/// or as a field of your own settings. `preset` selects the [preset](Config::preset), by default `lan`, and the other
+/// keys override its values. Unknown keys are rejected. Ranges are checked later, by [`Config::validate`] or when the
+/// node is created.
+///
+/// ```toml
+/// preset = "wan"
+/// cluster = "search"
+/// transport.stream = 0
+/// membership.suspicion.patience = "7.5s"
+/// extra.memory = "64MB"
+/// ```
+///
+/// The keys are the same as in the agent's file, and `docs/configuration.md` lists them. Each is named after its field,
+/// except that [`Config::memory`] is `extra.memory`.
 #[derive(Clone, Debug, PartialEq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(deny_unknown_fields))]
 pub struct Config {
     /// The cluster label, at most 64 bytes. It is included in every packet's checksum, so packets from other clusters
     /// are dropped and counted. The label prevents accidental cross-talk, and is not a secret.
@@ -61,6 +86,13 @@ pub struct Config {
     /// cases, the queue may exceed this limit, and holds up to 16 times `broadcast.history_bytes` bytes of events of
     /// one kind.
     pub max_events: usize,
+    /// The memory budget in bytes, covering the node and its heap allocations. The default, `None`, means no budget.
+    /// Configuration files and error messages call it `extra.memory`, and files write `None` as 0.
+    ///
+    /// A budget can lower the other limits but never raises them, and it adds byte limits to stores and queues. The
+    /// node rejects or drops data that does not fit, and reports or counts it. With the default datagram size, 128 000
+    /// bytes are enough for all protocols. `docs/memory.md` describes how the budget is divided.
+    pub memory: Option<usize>,
     /// Packet sizes.
     pub transport: TransportConfig,
     /// Membership and failure detection.
@@ -74,7 +106,6 @@ pub struct Config {
     /// Safeguards disabled by the ablation tests.
     #[cfg(feature = "ablation")]
     #[doc(hidden)]
-    #[cfg_attr(feature = "serde", serde(skip))]
     pub without: &'static [Safeguard],
 }
 
@@ -86,12 +117,14 @@ pub struct TransportConfig {
     /// also what QUIC uses (RFC 9000 §14). Every member must be able to receive the largest datagram that any other
     /// member sends. Key-value entries that do not fit are sent in parts.
     pub datagram_mtu: usize,
-    /// Maximum frame size on the stream lane in bytes: 4 096 to 1 048 576, usually [`TransportConfig::FRAME`]. The
-    /// default, `None`, disables the stream lane, and is written as 0 in configuration files.
+    /// Maximum frame size on the stream lane in bytes: 4 096 to 1 048 576, usually [`TransportConfig::FRAME`].
+    /// `Some(0)` disables the stream lane.
     ///
-    /// Set this only if the driver polls both lanes, because large packets to members with a stream lane are queued for
-    /// that lane. A low `max_bytes_per_second` reduces the frame size.
-    #[cfg_attr(feature = "serde", serde(with = "serde_or_zero"))]
+    /// The default, `None`, leaves the choice to the driver. A bare [`Node`](crate::Node) then has no stream lane,
+    /// whereas the adapters and `gossip-mesh` enable it.
+    ///
+    /// Set a size only if the driver polls both lanes, because large packets to members with a stream lane are queued
+    /// for that lane. A low `max_bytes_per_second` reduces the frame size.
     pub stream: Option<usize>,
 }
 
@@ -100,6 +133,11 @@ impl TransportConfig {
     pub const FRAME: usize = 64 << 10;
     /// The highest allowed value of `stream`.
     pub const MAX_FRAME: usize = 1 << 20;
+
+    /// Returns the maximum frame size, or `None` if [`stream`](Self::stream) is unset or 0.
+    pub fn frame_limit(&self) -> Option<usize> {
+        self.stream.filter(|bytes| *bytes > 0)
+    }
 }
 
 impl Default for Config {
@@ -148,6 +186,7 @@ impl Config {
             cluster: String::new(),
             max_bytes_per_second: 0,
             max_events: 4096,
+            memory: None,
             transport: TransportConfig { datagram_mtu: 1200, stream: None },
             membership: MembershipConfig::default(),
             broadcast: BroadcastConfig::default(),
@@ -227,7 +266,7 @@ impl Config {
             "be between 508 and 65507 bytes",
         )?;
         check(
-            self.transport.stream.is_none_or(|max| (4096..=TransportConfig::MAX_FRAME).contains(&max)),
+            self.transport.frame_limit().is_none_or(|max| (4096..=TransportConfig::MAX_FRAME).contains(&max)),
             "transport.stream",
             "be 0 (no stream lane) or between 4096 and 1048576 bytes",
         )?;
@@ -239,14 +278,15 @@ impl Config {
         self.membership.validate()?;
         self.broadcast.validate()?;
         self.direct.validate()?;
-        self.kv.validate()
+        self.kv.validate()?;
+        self.validate_budget()
     }
 }
 
 /// The error for an invalid [`Config`] field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConfigError {
-    /// The field's path, such as `membership.probe_interval`.
+    /// The field's path in a configuration file, such as `membership.probe_interval`.
     pub field: &'static str,
     /// The violated requirement, phrased to follow the word "must".
     pub must: &'static str,

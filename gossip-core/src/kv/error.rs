@@ -66,7 +66,7 @@ pub enum KvError {
     Disabled,
     /// The node is leaving or has left.
     Leaving,
-    /// The store has used up its share of the [memory budget](crate::ExtraConfig::memory).
+    /// The store has used up its share of the [memory budget](crate::Config::memory).
     OverBudget {
         /// The store's share of the budget, in bytes.
         max: usize,

@@ -1,4 +1,4 @@
-//! The memory budget, `ExtraConfig::memory`, bounds a node's total memory use.
+//! The memory budget, `Config::memory`, bounds a node's total memory use.
 #![cfg(all(feature = "broadcast", feature = "direct", feature = "values"))]
 
 mod net;
@@ -7,7 +7,7 @@ mod workload;
 use gossip_core::kv::{KvError, Scope};
 use gossip_core::wire::membership::{Claim, Profile, Record};
 use gossip_core::wire::tag;
-use gossip_core::{Config, ExtraConfig, Identity, Instant, Lane, Node};
+use gossip_core::{Config, Identity, Instant, Lane, Node};
 
 use self::net::{Net, SUBJECT, TURNS_PER_SECOND};
 use self::workload::Workload;
@@ -21,8 +21,8 @@ fn node(config: Config) -> Node<u64> {
     Node::minimal(Identity::new(id(1), 1), 1, config, [1; 32], Instant::ZERO).unwrap()
 }
 
-fn budget(bytes: usize) -> ExtraConfig {
-    ExtraConfig::default().with_memory(bytes)
+fn budget(bytes: usize) -> Config {
+    Config { memory: Some(bytes), ..Config::lan() }
 }
 
 fn set(net: &mut Net, at: usize, key: usize) -> Result<(), KvError> {
@@ -112,26 +112,18 @@ fn a_budget_that_cannot_work_is_refused_with_a_size_that_does() {
     for mtu in [508, 1200, 1280, 1400, 9000, 65_507] {
         let mut config = Config::lan();
         config.transport.datagram_mtu = mtu;
-        let mut node = node(config.clone());
-        assert_eq!(node.set_extra(&budget(50 * mtu)).unwrap_err().field, "extra.memory");
-        assert_eq!(*node.config(), config);
-        assert_eq!(node.set_extra(&budget(SMALL.max(100 * mtu))), Ok(()));
+        let create = |bytes| {
+            let config = Config { memory: Some(bytes), ..config.clone() };
+            Node::minimal(Identity::new(id(1), 1), 1_u64, config, [1; 32], Instant::ZERO).map(drop)
+        };
+        assert_eq!(create(50 * mtu).unwrap_err().field, "extra.memory");
+        assert_eq!(create(SMALL.max(100 * mtu)), Ok(()));
     }
 }
 
 #[test]
 fn a_budget_raises_no_limit() {
-    let mut node = node(Config::lan());
-    node.set_extra(&budget(usize::MAX)).unwrap();
-    assert_eq!(*node.config(), Config::lan());
-}
-
-#[test]
-fn a_node_with_keys_refuses_a_budget() {
-    let mut node = node(Config::lan());
-    node.kv_mut(Instant::ZERO).set(Scope::Shared, b"k", b"v").unwrap();
-    assert!(node.set_extra(&budget(SMALL)).is_err());
-    assert_eq!(node.kv().len(), 1);
+    assert_eq!(*node(budget(usize::MAX)).config(), budget(usize::MAX));
 }
 
 #[test]
@@ -188,8 +180,7 @@ fn a_store_that_was_too_small_catches_up_after_deletions() {
 fn a_snapshot_is_restored_whole_whatever_the_budget() {
     let mut large = node(Config::lan());
     large.kv_mut(Instant::ZERO).set(Scope::Shared, b"k", &[7; 60_000]).unwrap();
-    let mut small = node(Config::lan());
-    small.set_extra(&budget(SMALL)).unwrap();
+    let mut small = node(budget(SMALL));
     small.restore(Instant::ZERO, &large.snapshot().to_vec()).unwrap();
     assert_eq!(small.kv().len(), 1);
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gossip_core::broadcast::MessageId;
-use gossip_core::{Config, Event, ExtraConfig, Identity, Instant, MemberChange, Node};
+use gossip_core::{Config, Event, Identity, Instant, MemberChange, Node};
 
 use crate::cluster::meter::{Meter, metered};
 use crate::cluster::{Cluster, id};
@@ -28,7 +28,8 @@ impl Net {
         let create = |at: u64| {
             let mut bytes = [seed as u8; 32];
             bytes[..8].copy_from_slice(&at.to_le_bytes());
-            let mut node = Node::new(Identity::new(id(at), 1), at, config.clone(), bytes, Instant::ZERO).unwrap();
+            let config = Config { memory: (at == 0).then_some(memory), ..config.clone() };
+            let mut node = Node::new(Identity::new(id(at), 1), at, config, bytes, Instant::ZERO).unwrap();
             node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
             node
         };
@@ -39,7 +40,6 @@ impl Net {
         cluster.nodes.extend((1..size as u64).map(|at| (at, create(at))));
         cluster.unpolled.extend(0..size as u64);
         cluster.meters.insert(0, meter);
-        cluster.with(0, |node, _| node.set_extra(&ExtraConfig::default().with_memory(memory))).unwrap();
         Self { cluster, reads: usize::MAX, delivered: vec![0; size], seen_by_subject: BTreeSet::new() }
     }
 

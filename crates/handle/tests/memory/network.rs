@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use gossip_core::{Config, ExtraConfig, Identity, Node, NodeId};
+use gossip_core::{Config, Identity, Node, NodeId};
 use gossip_handle::{Driver, Handle};
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -15,8 +15,8 @@ const LIMIT: Duration = Duration::from_secs(30);
 #[derive(Default)]
 pub(crate) struct Network {
     drivers: Vec<(u64, Driver<u64>)>,
-    /// Settings for the nodes that are added from now on.
-    pub(crate) extra: ExtraConfig,
+    /// The memory budget of the nodes that are added from now on.
+    pub(crate) memory: Option<usize>,
 }
 
 impl Network {
@@ -26,13 +26,12 @@ impl Network {
     }
 
     pub(crate) fn add_with(&mut self, addr: u64, change: impl FnOnce(&mut Config)) -> Handle<u64> {
-        let mut config = Config::local();
+        let mut config = Config { memory: self.memory, ..Config::local() };
         change(&mut config);
         config.membership.join_timeout = config.membership.join_retry * 4;
         let clock = gossip_handle::clock();
         let me = Identity::new(NodeId::from_name(&addr.to_string()), 1);
-        let mut node = Node::new(me, addr, config, [addr.to_le_bytes()[0]; 32], clock.now()).unwrap();
-        node.set_extra(&self.extra).unwrap();
+        let node = Node::new(me, addr, config, [addr.to_le_bytes()[0]; 32], clock.now()).unwrap();
         let (driver, handle) = Driver::new(node, clock);
         self.drivers.push((addr, driver));
         handle

@@ -9,7 +9,7 @@ use crate::network::Network;
 /// Two members that have exchanged a message. The second has this budget, and room for 16 events.
 fn pair(network: &mut Network, memory: Option<usize>) -> (Handle<u64>, Handle<u64>) {
     let a = network.add(1);
-    network.extra.memory = memory;
+    network.memory = memory;
     let b = network.add_with(2, |config| config.max_events = 16);
     network.run(b.join(1)).unwrap();
 
@@ -80,7 +80,7 @@ fn a_node_gets_ready_although_the_keys_exceed_its_budget() {
     let mut network = Network::default();
     let a = network.add(1);
     (0..30).for_each(|key| _ = a.set(Scope::Shared, [key], &[7; 900]).unwrap());
-    network.extra.memory = Some(128_000);
+    network.memory = Some(128_000);
     let b = network.add(2);
 
     network.run(b.join(1)).unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_core::{Config, ExtraConfig, Identity, Instant, Node, NodeId};
+use gossip_core::{Config, Identity, Instant, Node, NodeId};
 
 use crate::random::{Random, Stream};
 use crate::turnover::net::{Host, Net};
@@ -78,11 +78,8 @@ impl Cluster {
         let machine = &mut self.machines[member];
         let unix_ms = START_UNIX_MS + now.as_micros() / 1000;
         let me = Identity::new(NodeId::from_name(&machine.name), unix_ms);
-        let config = machine.config.clone();
+        let config = Config { memory: machine.memory, ..machine.config.clone() };
         let mut node = Node::new(me, member as u64, config, self.random.seed(), now).expect("the settings are valid");
-        if let Some(bytes) = machine.memory {
-            node.set_extra(&ExtraConfig::default().with_memory(bytes)).expect("the budget is large enough");
-        }
         node.handle_wall_clock(now, unix_ms);
 
         let mut recovery = node.recover(now);

@@ -14,7 +14,7 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
         Some(duration) if duration <= LONGEST => Ok(duration),
         Some(_) => Err(format!("`{text}` is longer than 100 days")),
         None => Err(format!(
-            "no duration could be parsed from `{text}`: expected a whole number followed by us, ms, s, m or h, such as \
+            "no duration could be parsed from `{text}`: expected a number followed by us, ms, s, m or h, such as \
              \"400ms\""
         )),
     }
@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn a_missing_or_unknown_unit_is_an_error() {
-        for text in ["5", "", "s", "-1s", "1.5s", "5 parsecs", "99999999999999999999s", "9999999h"] {
+        for text in ["5", "", "s", "-1s", "1,5s", "5 parsecs", "99999999999999999999s", "9999999h"] {
             assert!(duration(text).is_err(), "{text}");
         }
         for text in ["10", "0bit/s", "10MB/s", "10mbit/s"] {

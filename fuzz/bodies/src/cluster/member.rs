@@ -4,9 +4,7 @@ use allocation_counter::opt_out;
 use gossip_core::broadcast::MessageId;
 use gossip_core::kv::Version;
 use gossip_core::lifecycle::{Contacts, Heard, Readiness};
-use gossip_core::{
-    DEFAULT_RELAY_LIMIT, Event, ExtraConfig, Identity, Instant, Lane, Node, SnapshotPieces, SnapshotSum,
-};
+use gossip_core::{Config, DEFAULT_RELAY_LIMIT, Event, Identity, Instant, Lane, Node, SnapshotPieces, SnapshotSum};
 
 use super::security::Credentials;
 use super::setup::Options;
@@ -70,10 +68,8 @@ impl Member {
             // A seed must never be reused, even by a run with the same identity.
             let mut seed = [addr as u8; 32];
             seed[..8].copy_from_slice(&(now.as_micros() ^ me.generation << 56).to_be_bytes());
-            let mut node = new(me, addr, options.config.clone(), seed, now).expect("a valid configuration");
-            if let Some(budget) = options.budget {
-                node.set_extra(&ExtraConfig::default().with_memory(budget)).expect("a sufficient budget");
-            }
+            let config = Config { memory: options.budget, ..options.config.clone() };
+            let mut node = new(me, addr, config, seed, now).expect("a valid configuration");
             node.handle_wall_clock(now, now.as_micros() / 1000);
             node.set_relay_limit(DEFAULT_RELAY_LIMIT);
             credentials.install(&mut node, now);
