@@ -135,12 +135,12 @@ fn a_truncated_backup_is_replaced_only_by_one_with_keys() {
     let file = site.arg("backup");
     full.set("k", "v");
     full.run(&["snapshot", "save", &file]).ok();
-    let mut truncated = std::fs::read(&file).unwrap();
+    let mut truncated = fs::read(&file).unwrap();
     truncated.pop();
-    std::fs::write(&file, &truncated).unwrap();
+    fs::write(&file, &truncated).unwrap();
 
     empty.run(&["snapshot", "save", &file]).refused(1, &["unreadable", "--force"]);
-    assert_eq!(std::fs::read(&file).unwrap(), truncated);
+    assert_eq!(fs::read(&file).unwrap(), truncated);
 
     full.run(&["snapshot", "save", &file]).ok();
     full.run(&["snapshot", "inspect", &file]).ok();
