@@ -5,8 +5,8 @@
 use criterion::{Criterion, criterion_group, criterion_main};
 use gossip_benches::identity;
 use gossip_benches::known::{Known, Sent};
-use gossip_core::wire::broadcast::{Class, Message};
-use gossip_core::wire::{ClusterKey, Writer, tag};
+use gossip_core::internal::wire::broadcast::{Class, Message};
+use gossip_core::internal::wire::{ClusterKey, Writer, tag};
 
 /// A tag that this version does not know, so it skips the section.
 const UNKNOWN: u8 = 110;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use gossip_benches::known::{Known, Sent};
 use gossip_benches::samples;
+use gossip_core::internal::wire::{Section, kv};
 use gossip_core::kv::Scope;
-use gossip_core::wire::{Section, kv};
 
 const VALUE: [u8; 64] = [5; 64];
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use gossip_benches::{identity, samples};
-use gossip_core::wire::{ClusterKey, Packet, Writer};
+use gossip_core::internal::wire::{ClusterKey, Packet, Writer};
 
 fn wire(criterion: &mut Criterion) {
     let key = ClusterKey::new("");

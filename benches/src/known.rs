@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gossip_core::wire::membership::{Claim, Ping, Probe, Record, Section as Membership};
-use gossip_core::wire::{ClusterKey, Packet, Section, Writer, kv, tag};
+use gossip_core::internal::wire::membership::{Claim, Ping, Probe, Record, Section as Membership};
+use gossip_core::internal::wire::{ClusterKey, Packet, Section, Writer, kv, tag};
 use gossip_core::{Config, Instant, Lane, Node, Transmit};
 
 use crate::{addr, identity, scattered};

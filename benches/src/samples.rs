@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
-use gossip_core::wire::membership::{
+use gossip_core::internal::wire::membership::{
     Claim, Join, Ping, PingReply, PingRequest, Probe, Profile, Record, Section as Membership, Suspicion, TableDigest,
     Welcome,
 };
-use gossip_core::wire::{NoSpace, Section, Writer, broadcast, direct, kv, tag};
+use gossip_core::internal::wire::{NoSpace, Section, Writer, broadcast, direct, kv, tag};
 
 use crate::identity;
 use crate::known::record;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gossip_core::wire::membership::{self as wire, Ping, Probe, Record, Section as Membership};
-use gossip_core::wire::overlay::{LinkKind, LinkSection};
-use gossip_core::wire::{ClusterKey, Packet, Section, Writer, broadcast, kv, tag};
+use gossip_core::internal::wire::membership::{self as wire, Ping, Probe, Record, Section as Membership};
+use gossip_core::internal::wire::overlay::{LinkKind, LinkSection};
+use gossip_core::internal::wire::{ClusterKey, Packet, Section, Writer, broadcast, kv, tag};
 use gossip_core::{Config, Instant, Lane, NodeId};
 use gossip_member::{Member, Profile, Settings};
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 use gossip_benches::known::{Known, Sent};
 use gossip_benches::pair::Pair;
 use gossip_benches::samples;
+use gossip_core::internal::wire::membership::{Probe, Section as Membership};
+use gossip_core::internal::wire::{ClusterKey, Section, Writer, broadcast, direct, kv, tag};
 use gossip_core::kv::Scope;
-use gossip_core::wire::membership::{Probe, Section as Membership};
-use gossip_core::wire::{ClusterKey, Section, Writer, broadcast, direct, kv, tag};
 
 /// One size is enough: the number of allocations does not depend on it.
 const SIZE: usize = 64;
@@ -215,8 +215,8 @@ fn a_direct_message_is_sent_and_its_answer_handled_with_one_allocation() {
 
 /// Returns a callback that writes one item and then reports the end.
 fn once<'b, W>(
-    mut write: impl FnMut(&mut W) -> Result<(), gossip_core::wire::NoSpace> + 'b,
-) -> impl FnMut(&mut W) -> Result<bool, gossip_core::wire::NoSpace> + 'b {
+    mut write: impl FnMut(&mut W) -> Result<(), gossip_core::internal::wire::NoSpace> + 'b,
+) -> impl FnMut(&mut W) -> Result<bool, gossip_core::internal::wire::NoSpace> + 'b {
     let mut written = false;
     move |w| {
         if std::mem::replace(&mut written, true) {

@@ -34,7 +34,6 @@ pub mod key {
     pub const AGGREGATES: &str = "aggregate/";
 
     /// Whether a key is for internal use, and therefore hidden from key listings and watches.
-    #[doc(hidden)]
     pub fn is_internal(is_shared: bool, name: &[u8]) -> bool {
         if is_shared { name == COMMITTEE } else { name == OPINIONS || name.starts_with(ACCESS) }
     }

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use gossip_core::wire::membership::{Ping, Probe};
-use gossip_core::wire::{ClusterKey, Sender, section_sizes, tag};
+use gossip_core::internal::wire::membership::{Ping, Probe};
+use gossip_core::internal::wire::{ClusterKey, Sender, section_sizes, tag};
 use gossip_core::{Config, Identity, Instant, Lane, Node, PacketError, Status, Transmit};
 
 use crate::cluster::lab::packet;

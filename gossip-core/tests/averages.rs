@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use gossip_core::aggregate::{Aggregate, Contribution, Numbers, Values};
-use gossip_core::wire::{ClusterKey, NoSpace, Writer, tag};
+use gossip_core::internal::wire::{ClusterKey, NoSpace, Writer, tag};
 use gossip_core::{Config, Identity, Lane};
 
 use crate::cluster::{Cluster, id};

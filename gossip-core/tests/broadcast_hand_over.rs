@@ -2,7 +2,7 @@
 
 #![cfg(feature = "broadcast")]
 
-use gossip_core::wire::{section_sizes, tag};
+use gossip_core::internal::wire::{section_sizes, tag};
 use gossip_core::{Config, Event};
 
 use crate::cluster::Cluster;

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use gossip_core::broadcast::Class;
-use gossip_core::wire::broadcast::{Body, Content, Pushed, ShortId};
-use gossip_core::wire::bulk::{Manifest, Part, Run, Section as Bulk};
-use gossip_core::wire::membership::{Ping, Section as Membership};
-use gossip_core::wire::{ClusterKey, NoSpace, Packet, Section, Sender, Writer, tag};
+use gossip_core::internal::wire::broadcast::{Body, Content, Pushed, ShortId};
+use gossip_core::internal::wire::bulk::{Manifest, Part, Run, Section as Bulk};
+use gossip_core::internal::wire::membership::{Ping, Section as Membership};
+use gossip_core::internal::wire::{ClusterKey, NoSpace, Packet, Section, Sender, Writer, tag};
 use gossip_core::{Config, Event, Identity, Lane, NodeId};
 
 use crate::cluster::lab::packet;

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::BroadcastsMutExt as _;
 use gossip_core::{Config, Event};
 
 use crate::cluster::Cluster;

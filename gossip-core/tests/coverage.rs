@@ -5,7 +5,7 @@
 use core::time::Duration;
 
 use gossip_core::broadcast::{BroadcastError, Coverage, Delivery, MessageId, SendOptions, Survey};
-use gossip_core::wire::{section_sizes, tag};
+use gossip_core::internal::wire::{section_sizes, tag};
 use gossip_core::{Config, Event, Identity, Instant, Node};
 
 use crate::cluster::{Cluster, id, is_lost};

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_core::direct::{Direct, DirectId, Undelivered};
+use gossip_core::internal::NodeDirectExt as _;
 use gossip_core::{CommandError, Config, Event, Identity, Node};
 
 use crate::cluster::{Cluster, id};

@@ -2,6 +2,7 @@
 
 #![cfg(feature = "kv")]
 
+use gossip_core::internal::NodeJournalExt as _;
 use gossip_core::{Config, Status};
 
 use crate::cluster::{Cluster, id};

@@ -5,6 +5,7 @@
 use core::time::Duration;
 
 use gossip_core::broadcast::SendOptions;
+use gossip_core::internal::NodeJournalExt as _;
 use gossip_core::kv::Scope;
 use gossip_core::{Config, Event};
 

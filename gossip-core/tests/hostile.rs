@@ -20,12 +20,12 @@ mod trust;
 
 use std::time::Duration;
 
+use gossip_core::internal::wire::broadcast::{Announcement, Body, Class, Content, Message, Order, Wanted};
+use gossip_core::internal::wire::direct::{Answer, Message as Direct, PORTS};
+use gossip_core::internal::wire::kv::{Entry, Previous, State};
+use gossip_core::internal::wire::membership::Claim;
+use gossip_core::internal::wire::{ClusterKey, Packet, Section, Sender, Writer, membership, section_sizes, tag};
 use gossip_core::kv::Scope;
-use gossip_core::wire::broadcast::{Announcement, Body, Class, Content, Message, Order, Wanted};
-use gossip_core::wire::direct::{Answer, Message as Direct, PORTS};
-use gossip_core::wire::kv::{Entry, Previous, State};
-use gossip_core::wire::membership::Claim;
-use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, membership, section_sizes, tag};
 use gossip_core::{Config, Event, Identity, Node, NodeId, PacketError, Stats, Status};
 use kinds::{STRANGER, VICTIM, record, section, stranger};
 
@@ -404,7 +404,7 @@ fn ranges_without_bounds_neither_panic_nor_loop() {
 
 /// Packets that contain the range, in every section that can hold one.
 fn absurdities(sender: Identity, writer: Identity, first: u64, last: u64) -> Vec<Vec<u8>> {
-    let one = |tag, body: &dyn Fn(&mut Writer<'_>) -> Result<(), gossip_core::wire::NoSpace>| {
+    let one = |tag, body: &dyn Fn(&mut Writer<'_>) -> Result<(), gossip_core::internal::wire::NoSpace>| {
         packet(sender, true, |w| section(w, tag, body))
     };
     let (from, to) = (first.max(1), last.max(1));

@@ -5,8 +5,8 @@
 use std::sync::OnceLock;
 
 use ed25519_dalek::{Signer as _, SigningKey};
-use gossip_core::wire::membership::{Claim, Record};
-use gossip_core::wire::{ClusterKey, Item as _, Signature, Signatures, tag};
+use gossip_core::internal::wire::membership::{Claim, Record};
+use gossip_core::internal::wire::{ClusterKey, Item as _, Signature, Signatures, tag};
 use gossip_core::{Config, Event, Identity, Instant, KeyPair, Keyring, Lane, Node, NodeId, Roster, Status};
 
 use crate::cluster::Cluster;

@@ -267,7 +267,8 @@ fn an_own_key_of_a_life_with_a_higher_number_can_be_written() {
 
 #[test]
 fn a_write_that_saw_a_forged_stamp_wins_over_it() {
-    use gossip_core::wire::{ClusterKey, Item as _, Writer, kv::Entry, kv::State, tag};
+    use gossip_core::internal::wire::kv::{Entry, State};
+    use gossip_core::internal::wire::{ClusterKey, Item as _, Writer, tag};
     let mut cluster = Cluster::joined(2, &Config::lan());
     let (key, mut ids, mut buf) = (ClusterKey::new(""), Vec::new(), [0; 1200]);
     let (me, forger) = (gossip_core::Identity::new(id(1), 1), gossip_core::Identity::new(id(2), 1));

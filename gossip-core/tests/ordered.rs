@@ -5,8 +5,8 @@
 use core::time::Duration;
 
 use gossip_core::broadcast::{BroadcastError, Message, MessageId, SendOptions};
-use gossip_core::wire::broadcast::{Body, Class, Content, Order};
-use gossip_core::wire::{self, ClusterKey, Writer, tag};
+use gossip_core::internal::wire::broadcast::{Body, Class, Content, Order};
+use gossip_core::internal::wire::{self, ClusterKey, Writer, tag};
 use gossip_core::{Config, Event, Identity, Lane};
 
 use crate::cluster::{Cluster, id, is_lost};

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use gossip_core::wire::broadcast::{Body, Class, Content, Pushed, Section as Broadcast, ShortId};
-use gossip_core::wire::membership::{Ping, Probe, Section as Membership};
-use gossip_core::wire::overlay::{Advert, LinkKind, LinkSection};
-use gossip_core::wire::{ClusterKey, Item, Packet, Section, tag};
+use gossip_core::internal::wire::broadcast::{Body, Class, Content, Pushed, Section as Broadcast, ShortId};
+use gossip_core::internal::wire::membership::{Ping, Probe, Section as Membership};
+use gossip_core::internal::wire::overlay::{Advert, LinkKind, LinkSection};
+use gossip_core::internal::wire::{ClusterKey, Item, Packet, Section, tag};
 use gossip_core::{Config, Identity, Instant, NodeId};
 
 use crate::cluster::Cluster;

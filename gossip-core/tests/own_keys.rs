@@ -2,9 +2,9 @@
 
 #![cfg(all(feature = "broadcast", feature = "identities", feature = "kv", feature = "values"))]
 
+use gossip_core::internal::wire::kv::{Entry, State};
+use gossip_core::internal::wire::{Item as _, tag};
 use gossip_core::kv::{KvError, Scope, Version, WriteOptions};
-use gossip_core::wire::kv::{Entry, State};
-use gossip_core::wire::{Item as _, tag};
 use gossip_core::{Config, Identity, Instant, KeyPair, Node, Roster};
 
 use crate::cluster::Cluster;

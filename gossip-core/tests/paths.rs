@@ -3,8 +3,9 @@
 #![cfg(all(feature = "direct", feature = "kv"))]
 
 use gossip_core::aggregate::Contribution;
+use gossip_core::internal::{NodeDirectExt as _, NodeExt as _, StreamHealth};
 use gossip_core::kv::Scope;
-use gossip_core::{Config, Identity, Node, StreamHealth};
+use gossip_core::{Config, Identity, Node};
 
 use crate::cluster::{Cluster, id};
 

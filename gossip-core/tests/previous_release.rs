@@ -2,8 +2,8 @@
 
 #![cfg(all(feature = "broadcast", feature = "kv"))]
 
-use gossip_core::wire::broadcast::{self, ShortId};
-use gossip_core::wire::{ClusterKey, NoSpace, Packet, Section, Writer, kv, section_sizes, tag};
+use gossip_core::internal::wire::broadcast::{self, ShortId};
+use gossip_core::internal::wire::{ClusterKey, NoSpace, Packet, Section, Writer, kv, section_sizes, tag};
 use gossip_core::{Config, Identity, NodeId};
 
 use crate::cluster::lab::packet;

@@ -1,5 +1,6 @@
 //! `Node::rejoin`, which merges two clusters only if there is evidence that they belong together.
 
+use gossip_core::internal::NodeExt as _;
 use gossip_core::{Config, Event, Node};
 
 use crate::cluster::Cluster;

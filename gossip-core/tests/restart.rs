@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use gossip_core::internal::NodeExt as _;
 use gossip_core::{Config, Event, Status};
 
 use crate::cluster::Cluster;

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::wire::FLAG_ADDRESSED;
+use gossip_core::internal::wire::membership::{Ping, Probe, Section};
 use gossip_core::kv::Scope;
-use gossip_core::wire::FLAG_ADDRESSED;
-use gossip_core::wire::membership::{Ping, Probe, Section};
 use gossip_core::{Config, Event, Identity, Instant, Keyring, Node, PacketError, Status};
 
 use crate::cluster::lab::{Random, packet};

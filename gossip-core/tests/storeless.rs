@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use gossip_core::Config;
+use gossip_core::internal::wire::{section_sizes, tag};
 use gossip_core::kv::Scope;
 use gossip_core::lifecycle::{Contacts, Readiness};
-use gossip_core::wire::{section_sizes, tag};
 
 use crate::cluster::Cluster;
 

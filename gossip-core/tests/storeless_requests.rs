@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use gossip_core::broadcast::{Coverage, Survey};
+use gossip_core::internal::wire::{section_sizes, tag};
 use gossip_core::kv::{KvError, Quorum, Scope, Version};
-use gossip_core::wire::{section_sizes, tag};
 use gossip_core::{Config, Event};
 
 use crate::cluster::{Cluster, id};

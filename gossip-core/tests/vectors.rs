@@ -14,8 +14,8 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 
 use file::{Expected, Vector};
-use gossip_core::wire::broadcast::ShortId;
-use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, section_sizes, tag};
+use gossip_core::internal::wire::broadcast::ShortId;
+use gossip_core::internal::wire::{ClusterKey, Packet, Section, Sender, Writer, section_sizes, tag};
 use gossip_core::{Identity, NodeId, Peer};
 
 /// All tags of this version.
@@ -293,8 +293,8 @@ fn a_node_opens_and_answers_the_sealed_golden_packets() {
 #[cfg(feature = "identities")]
 #[test]
 fn signatures_stand_in_a_packet_as_the_golden_one_says() {
-    use gossip_core::wire::membership::Section as Membership;
-    use gossip_core::wire::{Item as _, Signature, Signatures};
+    use gossip_core::internal::wire::membership::Section as Membership;
+    use gossip_core::internal::wire::{Item as _, Signature, Signatures};
     let vector = file::all().into_iter().find(|vector| vector.name.starts_with("signatures")).expect("a packet");
     let key = ClusterKey::new(&vector.cluster);
     let by = |number: u8| Some(Signature { by: [number; 32], bytes: [number + 0x11; 64] });

@@ -60,7 +60,7 @@ fn a_rate_limited_node_whose_socket_is_full_is_not_woken_again_immediately() {
 fn few_datagrams_of_a_stream_on_a_fast_link_are_pings() {
     use std::time::Duration;
 
-    use gossip_core::wire::{section_sizes, tag};
+    use gossip_core::internal::wire::{section_sizes, tag};
 
     let mut cluster = crate::cluster::Cluster::lab(2, &Config::lan());
     for batch in 0..300 {

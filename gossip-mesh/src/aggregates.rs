@@ -4,6 +4,7 @@ pub use gossip_core::aggregate::Aggregate;
 use gossip_core::aggregate::{AggregateError, Contribution};
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::internal::MeshExt as _;
 use crate::mesh::Mesh;
 use crate::transport::Address;
 
@@ -36,19 +37,6 @@ impl<P: Address> Mesh<P> {
 
     fn contribute_any(&self, name: &str, value: &Contribution) -> Result<()> {
         self.try_contribute(name, Some(value)).map_err(|error| refused(name, error))
-    }
-
-    /// Sets this member's value in an aggregate, or takes it out. Unlike [`Mesh::contribute`] it reports the node's own
-    /// error.
-    ///
-    /// # Errors
-    /// See [`AggregateError`].
-    #[doc(hidden)]
-    pub fn try_contribute(&self, name: &str, value: Option<&Contribution>) -> Result<(), AggregateError> {
-        self.handle().with(|node, now| match value {
-            Some(value) => node.aggregates_mut(now).contribute(name, value),
-            None => node.aggregates_mut(now).withdraw(name),
-        })
     }
 
     /// Removes this member's contribution from an aggregate.

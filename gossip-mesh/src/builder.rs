@@ -16,6 +16,7 @@ use tracing::Instrument as _;
 use crate::cancelled_starts::Attempt;
 use crate::disk::KeyFile;
 use crate::error::{Error, Result};
+use crate::internal::BuilderExt;
 use crate::mesh::Mesh;
 #[cfg(feature = "encryption")]
 use crate::secrets::Secrets;
@@ -159,13 +160,6 @@ impl<T: Transport> Builder<T> {
         self
     }
 
-    /// Follows the address of an interface. `choose` gets its name and the present address, and returns the one to use.
-    #[doc(hidden)]
-    pub fn follow_interface(mut self, name: &str, choose: fn(&str, std::net::IpAddr) -> std::net::IpAddr) -> Self {
-        self.wishes.plan.interface = Some((name.into(), choose));
-        self
-    }
-
     /// Adds contacts (seed nodes) to join through, as `HOST` or `HOST:PORT`. The member keeps trying them in the
     /// background, so they may start later. The list may include the member itself.
     pub fn join(mut self, contacts: impl IntoIterator<Item: ToString>) -> Self {
@@ -254,14 +248,6 @@ impl<T: Transport> Builder<T> {
     pub fn keyring(mut self, keyring: Keyring) -> Self {
         self.wishes.secrets.keyring = Some(Ok(keyring));
         self
-    }
-
-    /// Encrypts with the agent's generated key for loopback. The data directory treats it as no key.
-    #[cfg(feature = "encryption")]
-    #[doc(hidden)]
-    pub fn local_keyring(mut self, keyring: Keyring) -> Self {
-        self.wishes.has_local_key = true;
-        self.keyring(keyring)
     }
 
     /// Joins using an invite (join token), which provides contacts, the cluster label and the keyring. An explicitly
@@ -386,5 +372,18 @@ impl Wishes {
             return Err(Error::invalid(format!("a committee must have 1 to {max} members, with no duplicate names")));
         }
         Ok(())
+    }
+}
+
+impl<T: Transport> BuilderExt for Builder<T> {
+    fn follow_interface(mut self, name: &str, choose: fn(&str, std::net::IpAddr) -> std::net::IpAddr) -> Self {
+        self.wishes.plan.interface = Some((name.into(), choose));
+        self
+    }
+
+    #[cfg(feature = "encryption")]
+    fn local_keyring(mut self, keyring: Keyring) -> Self {
+        self.wishes.has_local_key = true;
+        self.keyring(keyring)
     }
 }

@@ -4,8 +4,7 @@ pub use gossip_handle::Metrics;
 use gossip_member::query::Dropped;
 pub use gossip_member::{DiskStats, Kind, Limit, Problem};
 
-#[doc(hidden)]
-pub use crate::gauges::Gauge;
+use crate::internal::MeshExt as _;
 use crate::mesh::{Mesh, Shared};
 use crate::transport::Address;
 
@@ -69,24 +68,6 @@ impl<P: Address> Mesh<P> {
         let mut limits = self.with(|services, node, now| services.limits(node, now));
         limits.extend(self.shared.outer_limits());
         limits
-    }
-
-    /// Adds a limit of the program to [`Self::limits`], for as long as the gauge lives.
-    #[doc(hidden)]
-    pub fn add_limit(&self, limit: Limit) -> Gauge {
-        self.shared.gauges.add(limit)
-    }
-
-    /// Tells the outcome of reading the configuration again. A refusal is a problem until a reload succeeds.
-    #[doc(hidden)]
-    pub fn report_reload(&self, has_succeeded: bool) {
-        self.with(|services, _, now| services.handle_reload(now, has_succeeded));
-    }
-
-    /// Reports events that the program's handlers have missed. They are a problem for five minutes.
-    #[doc(hidden)]
-    pub fn report_dropped_events(&self, count: u64) {
-        self.with(|services, _, now| services.handle_dropped_events(now, count));
     }
 
     /// Returns the state of the data directory, if there is one.

@@ -6,8 +6,9 @@ use gossip_core::access::{self, Ticket};
 use gossip_core::{Keyring, Node, Status};
 use zeroize::Zeroizing;
 
-use crate::access::access_error;
 use crate::error::{Error, ErrorKind, Result};
+use crate::internal::access_error;
+use crate::internal::{InviteExt, MeshInviteExt};
 use crate::mesh::Mesh;
 use crate::transport::{Address, Contact};
 
@@ -71,15 +72,6 @@ impl Invite {
         value.map(parse).transpose().map_err(|error| error.prefixed("GOSSIP_INVITE: "))
     }
 
-    /// Logs the warning of [`Invite::from_env`], for a program that sets up its log later. A missing secret often leaves
-    /// the variable empty.
-    #[doc(hidden)]
-    pub fn warn_if_variable_is_empty() {
-        if std::env::var_os(Self::VARIABLE).is_some_and(|value| value.is_empty()) {
-            warn!("GOSSIP_INVITE is set but empty, so it provides neither contacts nor a key");
-        }
-    }
-
     /// Reads an invite from a file.
     ///
     /// # Errors
@@ -140,21 +132,6 @@ impl<P: Address> Mesh<P> {
         }
         self.invite_with_key()
     }
-
-    /// As [`Mesh::invite`], with the present key even if the cluster has an admin. A new admin needs that key.
-    #[doc(hidden)]
-    pub fn invite_with_key(&self) -> Result<Invite> {
-        let configured = self.contacts();
-        self.handle().with(|node, _| {
-            let keyring = node.keyring().filter(|keyring| keyring.ids().any(|id| id.is_some())).ok_or_else(|| {
-                Error::invalid("this member has no key, so it cannot invite others")
-                    .hint("start it with a keyring or an invite")
-                    .caused_by(crate::Cause::NoKeyring)
-            })?;
-            let contacts = choose_contacts(configured, member_addresses(node));
-            Ok(Invite { cluster: node.config().cluster.clone(), ..Invite::new(keyring.clone(), contacts) })
-        })
-    }
 }
 
 /// The addresses at which live members listen, the best contact first.
@@ -187,6 +164,29 @@ fn choose_contacts(configured: Vec<String>, addresses: Vec<String>) -> Vec<Strin
     let is_one_machine = contacts.is_empty() && addresses.iter().all(is_loopback);
     contacts.extend(addresses.into_iter().filter(|addr| is_one_machine || !is_loopback(addr)).take(CONTACTS));
     contacts
+}
+
+impl InviteExt for Invite {
+    fn warn_if_variable_is_empty() {
+        if std::env::var_os(Self::VARIABLE).is_some_and(|value| value.is_empty()) {
+            warn!("GOSSIP_INVITE is set but empty, so it provides neither contacts nor a key");
+        }
+    }
+}
+
+impl<P: Address> MeshInviteExt for Mesh<P> {
+    fn invite_with_key(&self) -> Result<Invite> {
+        let configured = self.contacts();
+        self.handle().with(|node, _| {
+            let keyring = node.keyring().filter(|keyring| keyring.ids().any(|id| id.is_some())).ok_or_else(|| {
+                Error::invalid("this member has no key, so it cannot invite others")
+                    .hint("start it with a keyring or an invite")
+                    .caused_by(crate::Cause::NoKeyring)
+            })?;
+            let contacts = choose_contacts(configured, member_addresses(node));
+            Ok(Invite { cluster: node.config().cluster.clone(), ..Invite::new(keyring.clone(), contacts) })
+        })
+    }
 }
 
 #[cfg(test)]

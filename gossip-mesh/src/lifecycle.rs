@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use gossip_core::{Instant, Node};
+use gossip_handle::internal::HandleExt as _;
 use gossip_member::Services;
 pub use gossip_member::{Awaited, Phase, UnfinishedWork};
 use tokio::sync::oneshot;
 
 use crate::error::{ErrorKind, Result};
+use crate::internal::MeshExt as _;
 use crate::lock;
 use crate::mesh::{Mesh, Phase as Progress};
 use crate::transport::Address;

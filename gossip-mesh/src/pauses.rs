@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::NodeExt as _;
 use gossip_core::{Instant, Node, Peer};
 
 /// Minimum time between two lines of the same kind, so that a throttled process does not flood its log.

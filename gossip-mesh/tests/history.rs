@@ -1,8 +1,9 @@
 //! Messages from before a member has joined.
 
-use gossip_handle::EventFilter;
+use gossip_handle::internal::EventFilter;
+use gossip_mesh::internal::{EventBatch, MeshEventsExt as _};
 use gossip_mesh::testing::Network;
-use gossip_mesh::{Event, EventBatch, Mesh, Result, Subscription};
+use gossip_mesh::{Event, Mesh, Result, Subscription};
 
 use crate::S;
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use gossip_core::broadcast::Survey;
 use gossip_core::kv::{Expect, KvError, Scope, Version, WriteOptions};
 use gossip_handle::JoinFailure;
+use gossip_mesh::internal::CommitteeExt as _;
 use gossip_mesh::queries::Query;
 use gossip_mesh::testing::Network;
 use gossip_mesh::{Bytes, ErrorKind, Mesh, Result};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use gossip_mesh::internal::MeshKeysExt as _;
 use gossip_mesh::keys::Change::{Deleted, Set};
 use gossip_mesh::node::kv::WriteOptions;
 use gossip_mesh::testing::Network;

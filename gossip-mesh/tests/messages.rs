@@ -1,11 +1,12 @@
 //! Topics, also across restarts.
 
-use gossip_core::event_queue::Kind;
+use gossip_core::internal::event_queue::Kind;
 use gossip_core::kv::Scope;
-use gossip_handle::EventFilter;
+use gossip_handle::internal::EventFilter;
+use gossip_mesh::internal::{EventBatch, MeshEventsExt as _, MeshMessagesExt as _};
 use gossip_mesh::messages::{Message, SendOptions};
 use gossip_mesh::testing::Network;
-use gossip_mesh::{Bytes, Config, ErrorKind, Event, EventBatch, Result, Subscription};
+use gossip_mesh::{Bytes, Config, ErrorKind, Event, Result, Subscription};
 
 use crate::S;
 

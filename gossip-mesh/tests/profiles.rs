@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use gossip_mesh::internal::MeshExt as _;
 use gossip_mesh::node::CommandError;
 use gossip_mesh::testing::Network;
 use gossip_mesh::{ErrorKind, Mesh};

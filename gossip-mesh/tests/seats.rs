@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use gossip_member::{Kind, Profile, UnfinishedWork};
 use gossip_mesh::committee::{Declared, Faults, Growth};
+use gossip_mesh::internal::CommitteeExt as _;
 use gossip_mesh::testing::{Network, Simulated};
 use gossip_mesh::{Builder, Cause, ErrorKind, Mesh, Result};
 use tokio::time::timeout;

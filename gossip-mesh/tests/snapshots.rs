@@ -1,6 +1,7 @@
 //! Snapshots: saved while the cluster works, and restored as a new committee.
 
 use gossip_mesh::committee::Snapshot;
+use gossip_mesh::internal::CommitteeExt as _;
 use gossip_mesh::testing::Network;
 use gossip_mesh::{Bytes, ErrorKind, Mesh, Result};
 

@@ -1,11 +1,12 @@
 //! Event subscriptions that are restricted to topics.
 
-use gossip_core::event_queue::Kind;
+use gossip_core::internal::event_queue::Kind;
 use gossip_core::kv::Scope;
-use gossip_handle::EventFilter;
+use gossip_handle::internal::EventFilter;
+use gossip_mesh::internal::{EventBatch, MeshEventsExt as _};
 use gossip_mesh::messages::SendOptions;
 use gossip_mesh::testing::Network;
-use gossip_mesh::{Bytes, Event, EventBatch, Subscription};
+use gossip_mesh::{Bytes, Event, Subscription};
 
 use crate::S;
 

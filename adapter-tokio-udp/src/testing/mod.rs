@@ -35,9 +35,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
 use self::links::{Host, Links, address};
-#[doc(hidden)]
 pub use self::pause::Pause;
-#[doc(hidden)]
 pub use self::socket::Socket;
 use crate::{BindError, Options, UdpNode};
 
@@ -138,10 +136,13 @@ impl Network {
     }
 }
 
-/// For the test kit of `gossip-mesh`, which creates its nodes itself.
-#[doc(hidden)]
+/// # Running your own nodes
+/// These methods are for a test kit that creates its nodes itself, as that of `gossip-mesh` does.
 impl Network {
-    /// Adds a host. The error is the address of a running one with that name.
+    /// Adds a host, and returns its socket. [`Network::pause`] suspends the tasks that are wrapped in `pause`.
+    ///
+    /// # Errors
+    /// If a host with that name is running, returns its address.
     pub fn open(&self, name: &str, pause: Pause) -> Result<Socket, SocketAddr> {
         let mut links = lock(&self.links);
         let mut seed = [0; 32];
@@ -160,17 +161,22 @@ impl Network {
         (NODE_START + elapsed, UNIX_START + elapsed.as_millis() as u64)
     }
 
-    /// Takes an address, or a name with an optional port.
+    /// Resolves an address, or a name with an optional port.
+    ///
+    /// # Errors
+    /// Returns a message if no host has that name.
     pub fn resolve(&self, contact: &str) -> Result<SocketAddr, String> {
         let name = contact.split_once(':').map_or(contact, |(name, _)| name);
         let found = lock(&self.links).find(name).map(address).or_else(|| contact.parse().ok());
         found.ok_or_else(|| format!("no member is named {contact}"))
     }
 
+    /// Returns the names of the hosts.
     pub fn names(&self) -> Vec<String> {
         lock(&self.links).names().map(String::from).collect()
     }
 
+    /// Ends the [`Socket::run`] of a host, if it exists, without waiting.
     pub fn stop(&self, name: &str) {
         lock(&self.links).stop(name);
     }

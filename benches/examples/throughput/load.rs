@@ -9,8 +9,8 @@ use gossip_adapter_tokio_udp::Handle;
 use gossip_benches::identity;
 use gossip_benches::known::{packet, record};
 use gossip_core::Config;
-use gossip_core::wire::membership::{Ping, Probe, Record, Section as Membership};
-use gossip_core::wire::{ClusterKey, Packet, Section, kv, tag};
+use gossip_core::internal::wire::membership::{Ping, Probe, Record, Section as Membership};
+use gossip_core::internal::wire::{ClusterKey, Packet, Section, kv, tag};
 use rustix::event::{PollFd, PollFlags};
 use rustix::time::ClockId;
 

@@ -66,20 +66,15 @@
 
 mod adapter;
 pub mod behaviour;
-#[doc(hidden)]
 pub mod child;
-#[doc(hidden)]
 pub mod discovery;
-#[doc(hidden)]
 pub mod habits;
 mod lab;
 pub mod lifecycle;
-#[doc(hidden)]
 pub mod machine;
 mod mixed;
 mod ports;
 pub mod relay;
-#[doc(hidden)]
 pub mod timeouts;
 pub mod udp;
 mod udp_adapter;
@@ -191,7 +186,6 @@ macro_rules! udp_behaviours {
 }
 
 /// Creates a test for each of these functions, with one adapter.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! tests_of {
     ($at:path, $adapter:expr => $($name:ident,)*) => {

@@ -7,10 +7,10 @@
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
+use crate::internal::CountsExt;
 use crate::{Codec, Content, Context, Dot, DotAllocator, Typed, Value as _, Writer};
 
 /// The tombstone of a deleted counter or sketch.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct DeletedCount<W: Writer> {
@@ -18,12 +18,14 @@ pub struct DeletedCount<W: Writer> {
     pub dots: Context<W>,
     /// The writers that may continue counting from a total recorded here, excluding totals retired into a ledger.
     pub writers: Vec<W>,
+    /// Whether it has a ledger of retired totals.
     pub has_ledger: bool,
+    /// Its size in bytes.
     pub bytes: usize,
 }
 
 /// A callback that receives the dot of a total and the dot of its start record.
-pub(crate) type ShowTotal<'a, W> = &'a mut dyn FnMut(&Dot<W>, Option<&Dot<W>>);
+pub type ShowTotal<'a, W> = &'a mut dyn FnMut(&Dot<W>, Option<&Dot<W>>);
 
 /// Queries common to counters and sketches.
 pub(crate) trait Counts<W: Writer> {
@@ -40,25 +42,7 @@ pub(crate) trait Counts<W: Writer> {
     fn collect_removed(&self, dots: &mut Context<W>);
 }
 
-#[doc(hidden)]
 impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
-    pub fn deleted_counts(&self) -> Vec<DeletedCount<W>> {
-        let mut deleted = Vec::new();
-        self.each_count(&mut |counts| deleted.extend(counts.deleted()));
-        deleted
-    }
-
-    pub fn each_total(&self, show: ShowTotal<'_, W>) {
-        self.each_count(&mut |counts| counts.each_total(show));
-    }
-
-    /// Returns whether a reset has recorded exactly this total as removed.
-    pub fn has_removed(&self, total: &Dot<W>) -> bool {
-        let mut is_removed = false;
-        self.each_count(&mut |counts| is_removed = is_removed || counts.has_removed(total));
-        is_removed
-    }
-
     /// Discards the totals that a reset has recorded as removed. This changes no value.
     pub(crate) fn drop_removed_totals(&mut self) {
         let mut removed = Context::new();
@@ -66,19 +50,6 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
         if !removed.is_empty() {
             self.join(&Context::new(), &Self::default(), &removed);
         }
-    }
-
-    /// Deletes expired content. Unlike a reset, this also discards ledgers and the earlier records of departed writers.
-    pub fn delete_expired(&mut self, allocator: &mut DotAllocator<'_, W>, is_gone: &dyn Fn(&W) -> bool) {
-        for typed in &mut self.kinds {
-            match typed {
-                Typed::Counter(counter) => counter.totals.delete_expired(allocator, is_gone),
-                Typed::Sketch(sketch) => sketch.totals.delete_expired(allocator, is_gone),
-                Typed::Map(map) => map.values.values_mut().for_each(|inner| inner.delete_expired(allocator, is_gone)),
-                _ => (),
-            }
-        }
-        self.reset(allocator);
     }
 
     pub(crate) fn has_ledger(&self) -> bool {
@@ -96,5 +67,35 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
                 _ => (),
             }
         }
+    }
+}
+
+impl<W: Writer, T: Clone + Codec + Debug + Ord> CountsExt<W> for Content<W, T> {
+    fn deleted_counts(&self) -> Vec<DeletedCount<W>> {
+        let mut deleted = Vec::new();
+        self.each_count(&mut |counts| deleted.extend(counts.deleted()));
+        deleted
+    }
+
+    fn each_total(&self, show: ShowTotal<'_, W>) {
+        self.each_count(&mut |counts| counts.each_total(show));
+    }
+
+    fn has_removed(&self, total: &Dot<W>) -> bool {
+        let mut is_removed = false;
+        self.each_count(&mut |counts| is_removed = is_removed || counts.has_removed(total));
+        is_removed
+    }
+
+    fn delete_expired(&mut self, allocator: &mut DotAllocator<'_, W>, is_gone: &dyn Fn(&W) -> bool) {
+        for typed in &mut self.kinds {
+            match typed {
+                Typed::Counter(counter) => counter.totals.delete_expired(allocator, is_gone),
+                Typed::Sketch(sketch) => sketch.totals.delete_expired(allocator, is_gone),
+                Typed::Map(map) => map.values.values_mut().for_each(|inner| inner.delete_expired(allocator, is_gone)),
+                _ => (),
+            }
+        }
+        self.reset(allocator);
     }
 }

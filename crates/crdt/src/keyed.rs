@@ -13,6 +13,7 @@ use crate::codec::{Codec, DecodeError, Reader};
 use crate::content::Content;
 use crate::context::Context;
 use crate::dot::{Dot, DotAllocator, Writer};
+use crate::internal::KeyedExt;
 use crate::register::Register;
 use crate::value::Value as _;
 
@@ -51,12 +52,6 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
     /// Creates a state that only records that nothing remains of the write `dot`.
     pub fn gone(dot: &Dot<W>) -> Self {
         Self { past: SmallVec::from_iter([(dot.writer, dot.counter)]), ..Self::default() }
-    }
-
-    /// Creates a value without heads. Replicas never store it, so it can carry other data in a list of keys.
-    #[doc(hidden)]
-    pub fn headless(dot: Dot<W>, value: T) -> Self {
-        Self { content: Self::value(dot, Stamp::default(), value).content, ..Self::gone(&dot) }
     }
 
     /// Creates the state after the write `head`, whose writer had seen the writes in `past`.
@@ -164,16 +159,6 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         }
     }
 
-    /// Drops the writes in `past` that `may_go` accepts, unless their writers contribute to the content.
-    #[doc(hidden)]
-    pub fn forget_past(&mut self, may_go: &dyn Fn(&Dot<W>) -> bool) {
-        let mut shown: SmallVec<W, 2> = SmallVec::new();
-        self.content.dots(&mut |writer, _| shown.push(*writer));
-        sort(&mut shown);
-        self.past
-            .retain(|(writer, counter)| shown.binary_search(writer).is_ok() || !may_go(&Dot::new(*writer, *counter)));
-    }
-
     /// Changes the content, as a write of `me` whose last counter was `last`. Returns the result of `change` and the
     /// new last counter. None if no counters are left.
     pub fn write<R>(
@@ -244,16 +229,6 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         other.past.iter().for_each(|(writer, counter)| self.outlived(&Dot::new(*writer, *counter)));
         outlived.iter().for_each(|dot| self.outlived(dot));
         self.prune(|_| false);
-    }
-
-    /// Discards the totals of counters and sketches that a reset has recorded as removed.
-    ///
-    /// A merge keeps such a total if the reset's state has already forgotten that it covers the total's write. Only the
-    /// reset's record then hides the total, which would count again once that record is garbage-collected.
-    #[doc(hidden)]
-    #[cfg(feature = "values")]
-    pub fn drop_removed_totals(&mut self) {
-        self.content.drop_removed_totals();
     }
 
     /// Removes what remains of a write locally, because another replica has seen the write and retains none of it.
@@ -361,6 +336,25 @@ pub(crate) fn read_dot<W: Writer>(from: &mut Reader<'_>) -> Result<Dot<W>, Decod
 
 /// The write, with stamp and value if it set one.
 pub type Plain<'a, W, T> = (Dot<W>, Option<(Stamp, &'a T)>);
+
+impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> KeyedExt<W, T> for Keyed<W, T, E> {
+    fn headless(dot: Dot<W>, value: T) -> Self {
+        Self { content: Self::value(dot, Stamp::default(), value).content, ..Self::gone(&dot) }
+    }
+
+    fn forget_past(&mut self, may_go: &dyn Fn(&Dot<W>) -> bool) {
+        let mut shown: SmallVec<W, 2> = SmallVec::new();
+        self.content.dots(&mut |writer, _| shown.push(*writer));
+        sort(&mut shown);
+        self.past
+            .retain(|(writer, counter)| shown.binary_search(writer).is_ok() || !may_go(&Dot::new(*writer, *counter)));
+    }
+
+    #[cfg(feature = "values")]
+    fn drop_removed_totals(&mut self) {
+        self.content.drop_removed_totals();
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -4,6 +4,7 @@ use crate::clock::Stamp;
 use crate::codec::{Codec, DecodeError, Reader};
 use crate::context::Context;
 use crate::dot::{Dot, DotAllocator, Writer};
+use crate::internal::RegisterExt;
 use crate::store::Dots;
 use crate::value::{Value, kept_in};
 
@@ -26,14 +27,6 @@ impl<W: Writer, T: Clone> Register<W, T> {
     /// Like `set`, for a write that already has a dot.
     pub(crate) fn set_at(&mut self, dot: &Dot<W>, stamp: Stamp, value: T) {
         self.written.replace(dot, (stamp, value));
-    }
-
-    /// Rewrites all values under new dots, keeping their stamps.
-    #[doc(hidden)]
-    pub fn renew(&mut self, allocator: &mut DotAllocator<'_, W>) {
-        for (_, written) in core::mem::take(&mut self.written).iter() {
-            self.written.insert(&allocator.dot(), || written.clone());
-        }
     }
 
     /// Replaces, in place, each value for which `change` returns `Some`.
@@ -85,5 +78,13 @@ impl<W: Writer, T: Codec> Codec for Register<W, T> {
             Ok((Stamp::from_u64(stamp), T::decode(from)?))
         })?;
         Ok(Self { written })
+    }
+}
+
+impl<W: Writer, T: Clone> RegisterExt<W> for Register<W, T> {
+    fn renew(&mut self, allocator: &mut DotAllocator<'_, W>) {
+        for (_, written) in core::mem::take(&mut self.written).iter() {
+            self.written.insert(&allocator.dot(), || written.clone());
+        }
     }
 }

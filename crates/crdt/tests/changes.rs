@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use gossip_crdt::internal::DotAllocatorExt as _;
 use gossip_crdt::{Change, Codec, Content, Context, Dot, DotAllocator, Keyed, Stamp};
 use proptest::prelude::*;
 

@@ -6,7 +6,8 @@
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use gossip_crdt::{Causal, Codec as _, Content, DotAllocator, Retirement, Value as _};
+use gossip_crdt::internal::{DotAllocatorExt as _, RetireExt as _, Retirement};
+use gossip_crdt::{Causal, Codec as _, Content, DotAllocator, Value as _};
 use proptest::prelude::*;
 
 #[derive(Clone, Copy, Debug)]

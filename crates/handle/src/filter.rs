@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use gossip_core::Bytes;
-use gossip_core::event_queue::Kind;
+use gossip_core::internal::event_queue::Kind;
 
 /// The kinds of events that a reader wants. Other events are not queued for it, and their loss is not reported to it.
 ///
@@ -45,7 +45,6 @@ impl EventFilter {
     }
 
     /// Limits the subscription's queue by size, as a memory budget of the node does. Each kind gets a part of `bytes`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_max_bytes(self, bytes: usize) -> Self {
         Self { max_bytes: Some(bytes), ..self }

@@ -9,7 +9,8 @@ use std::task::{Context, Poll, Waker};
 
 use futures_core::Stream;
 use gossip_core::direct::{Direct, PORTS};
-use gossip_core::event_queue::Kind;
+use gossip_core::internal::NodeExt as _;
+use gossip_core::internal::event_queue::Kind;
 use gossip_core::{Node, Peer};
 
 use crate::coop::Coop;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::Instant;
-use gossip_core::unread::Arrears;
+use gossip_core::internal::unread::Arrears;
 
 /// Minimum interval between scans of all queues.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);

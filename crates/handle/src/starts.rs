@@ -9,7 +9,10 @@ use crate::shared::system_date;
 /// Number of ids whose last start is remembered.
 const MAX_IDS: usize = 1024;
 
-/// The starts from one set of options and all its clones.
+/// Assigns a new generation and seed to each node that is started from one set of options or its clones.
+///
+/// Other members drop the messages of a node that reuses a generation. If your adapter's options can be cloned, keep a
+/// `Starts` in them, and pass the result of [`Starts::next`] to `Node::new`. Clones share their history.
 #[derive(Clone)]
 pub struct Starts {
     /// The initial seed and generation of the options, unless the application chose them.
@@ -27,7 +30,8 @@ struct History {
 }
 
 impl Starts {
-    /// `date` is the generation, if that was read from the system's clock.
+    /// Creates an empty history. `drawn_seed` is the random seed that the options have by default, and `date` is their
+    /// default generation if it was read from the system's clock. A seed that the application sets is used unchanged.
     pub fn new(drawn_seed: [u8; 32], date: Option<u64>) -> Self {
         Self { drawn_seed, date, history: Arc::default() }
     }

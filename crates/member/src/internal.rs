@@ -1,29 +1,25 @@
-//! Identifies the keys that members use internally, which listings, exports and imports omit.
+//! The private API that this crate offers to the other crates of its workspace. It may change in any release.
 
-use gossip_core::kv::Scope;
-use gossip_core::reserved::{agreed, key};
+#[cfg(all(feature = "access", feature = "committee"))]
+use gossip_committee::Refused;
+#[cfg(feature = "committee")]
+use gossip_core::Peer;
+#[cfg(all(feature = "access", feature = "committee"))]
+use gossip_core::{Instant, Node};
 
-/// Returns whether a key in the key-value store is internal: the committee's membership record, or a member's ratings
-/// of workers.
-pub fn is_internal_key(scope: Scope, name: &[u8]) -> bool {
-    key::is_internal(scope == Scope::Shared, name)
-}
+#[cfg(feature = "access")]
+pub use crate::health::access::explain_refusal;
+pub use crate::health::keys::advice_on_full_store;
 
-/// Returns whether the member immediately overwrites any value of this key, which advertises its workers' skills. The
-/// key appears in listings, but a write to it would be lost.
-pub fn is_overwritten_key(scope: Scope, name: &[u8]) -> bool {
-    cfg!(feature = "tasks") && scope != Scope::Shared && name == key::WORK
-}
+/// Private methods of [`Services`](crate::Services) for the committee.
+#[cfg(feature = "committee")]
+pub trait ServicesExt<P: Peer> {
+    /// Returns whether this member would know of a committee by now. New members that have only met each other cannot
+    /// rule one out, although each [knows its peers' keys](crate::Services::knows_cluster).
+    fn has_found_cluster(&self) -> bool;
 
-/// Returns whether an agreed key is internal: the desired committee membership, or a task start permit.
-pub fn is_internal_agreed(name: &str) -> bool {
-    name == agreed::GROWTH || is_permit(name)
-}
-
-/// Applications may use the permit prefix too, so the rest of the key must also look like a task id.
-pub(crate) fn is_permit(name: &str) -> bool {
-    let Some(rest) = name.strip_prefix(agreed::PERMITS) else { return false };
-    let mut parts = rest.split('.');
-    let is_id = parts.next().is_some_and(|id| id.len() == 8 && id.bytes().all(|byte| byte.is_ascii_hexdigit()));
-    rest == "floor" || is_id && parts.next().is_some_and(|generation| generation.parse::<u64>().is_ok())
+    /// Removes the members that the last access change expelled from a committee of named members. A committee with a
+    /// size replaces them itself.
+    #[cfg(feature = "access")]
+    fn drop_expelled_seats(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), Refused>;
 }

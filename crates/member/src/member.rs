@@ -7,9 +7,10 @@ use std::fmt;
 
 #[cfg(feature = "committee")]
 use gossip_committee::registry::Client;
+use gossip_core::internal::wire::direct::PORTS;
+use gossip_core::internal::{BroadcastsMutExt as _, NodeDirectExt as _, ReadinessExt as _};
 use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::reserved::{port, topic};
-use gossip_core::wire::direct::PORTS;
 use gossip_core::{Config, ConfigError, Identity, Instant, Layer as _, Node, NodeId, Peer, SnapshotError};
 #[cfg(feature = "identities")]
 use gossip_core::{KeyPair, Keyring, Roster};
@@ -82,7 +83,6 @@ pub struct Settings<P> {
     /// machines where possible.
     pub host: Option<String>,
     /// The version that the member reports. The simulator fixes it, because its length affects the size of packets.
-    #[doc(hidden)]
     pub version: &'static str,
     /// The committee to bootstrap if the cluster has none. Use the same value on all members.
     #[cfg(feature = "committee")]

@@ -8,7 +8,7 @@ use gossip_committee::registry::{Command, Condition};
 use gossip_core::KeyPair;
 use gossip_core::access::{Admin, Change, Invite};
 use gossip_member::{AccessSettings, Declared, Growth, Kind, Problem, Stored};
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 const DAY_MS: u64 = 86_400_000;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use gossip_core::{Config, Event, Instant, Keyring, Layer, Node, NodeId};
 use gossip_member::{ContactFault, Contacts};
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 
 const S: Duration = Duration::from_secs(1);
 

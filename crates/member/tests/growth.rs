@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_core::{Config, NodeId};
 use gossip_member::{Growth, Settings, Stored};
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 
 type Tags<'a> = &'a [(&'a str, &'a str)];
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_member::{Declared, Growth, Output};
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 use gossip_tasks::Task;
 
 const SECOND: Duration = Duration::from_secs(1);

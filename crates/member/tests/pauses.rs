@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use gossip_core::Config;
+use gossip_core::internal::NodeExt as _;
 use gossip_core::kv::Scope;
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 
 use crate::support::Alone;
 

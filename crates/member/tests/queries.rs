@@ -6,7 +6,7 @@ use gossip_core::reserved::topic;
 use gossip_core::{Instant, Node, NodeId};
 use gossip_member::Output;
 use gossip_member::query::{AskError, Counts, Dropped, Limits, News, Queries, Query, Question, Reply};
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 
 const S: Duration = Duration::from_secs(1);
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_member::Output;
 use gossip_member::reach::{AskError, Broken, Findings, MAX_TARGETS};
-use gossip_sim::world::{Application, Recorded, World};
+use gossip_sim::internal::world::{Application, Recorded, World};
 
 const S: Duration = Duration::from_secs(1);
 

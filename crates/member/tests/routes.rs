@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use gossip_core::config::TransportConfig;
+use gossip_core::internal::NodeExt as _;
 use gossip_member::{Kind, Problem};
+use gossip_sim::internal::world::{Application, World};
 use gossip_sim::lab::Filter;
-use gossip_sim::world::{Application, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 const NO_UDP: Filter = Filter::TcpOnly { sends_udp: false };

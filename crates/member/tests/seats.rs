@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use gossip_committee::registry::{Command, Condition};
 use gossip_member::{Declared, Growth, Kind, Phase, Placement, Stored};
+use gossip_sim::internal::world::{Application, World};
 use gossip_sim::lab::Lab;
-use gossip_sim::world::{Application, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The member behind the low-bandwidth link, which carries almost four of [`write`]'s values per second.

@@ -148,7 +148,6 @@ impl<L: Layer<u64>> Lab<L> {
     ///
     /// # Panics
     /// If one is invalid.
-    #[doc(hidden)]
     pub fn with_settings(seed: u64, settings: &[(&str, &str)]) -> Self {
         let mut scenario = Scenario::parse(SCENARIO, "lab").expect("the scenario is valid");
         scenario.set_all(settings.iter().copied()).expect("the settings are valid");

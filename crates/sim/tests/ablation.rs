@@ -3,7 +3,7 @@
 //! Shortened regression scenarios must meet their thresholds with all safeguards enabled, and fail with some disabled.
 //! A safeguard that no scenario needs should be removed.
 
-use gossip_core::config::Safeguard::{self, Abstention, Asking, Confirmations, Covering, Stability, Veto};
+use gossip_core::internal::Safeguard::{self, Abstention, Asking, Confirmations, Covering, Stability, Veto};
 use gossip_sim::{Scenario, Value, builtin, run};
 
 const SEEDS: [u64; 2] = [1, 2];

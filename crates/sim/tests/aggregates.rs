@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use gossip_core::Config;
 use gossip_core::aggregate::{Contribution, Numbers, Values};
+use gossip_sim::internal::world::{Application, World};
 use gossip_sim::lab::NoLayer;
-use gossip_sim::world::{Application, World};
 
 struct Cluster {
     world: World<(), NoLayer>,

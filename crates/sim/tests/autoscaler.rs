@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_sim::autoscaler::Autoscaler;
+use gossip_sim::internal::autoscaler::Autoscaler;
 
 #[test]
 fn tasks_and_locks_make_progress_during_autoscaling() {

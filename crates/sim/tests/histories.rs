@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use gossip_sim::histories::{self, Finding, Hazards, Limit, Service, Violation};
+use gossip_sim::internal::histories::{self, Finding, Hazards, Limit, Service, Violation};
 
 use crate::seeds::seeds;
 use crate::{size, sized};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossip_core::Event;
 use gossip_core::kv::Scope;
 use gossip_member::Output;
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 use gossip_tasks::{News, Task};
 
 const SECOND: Duration = Duration::from_secs(1);

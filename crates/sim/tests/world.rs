@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossip_core::kv::Scope;
 use gossip_core::{Event, MemberChange, Status};
 use gossip_member::Stored;
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 

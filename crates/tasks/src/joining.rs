@@ -46,7 +46,6 @@ impl Tasks {
     }
 
     /// Whether no other member is live.
-    #[doc(hidden)]
     pub fn is_alone(&self) -> bool {
         self.cluster.live().all(|member| member == self.me.id)
     }

@@ -11,6 +11,7 @@ use core::hash::Hasher as _;
 use core::num::NonZeroU32;
 use core::time::Duration;
 
+use gossip_core::internal::NodeExt as _;
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 use siphasher::sip::SipHasher13;
 
@@ -44,7 +45,7 @@ pub struct Tasks {
     pub(crate) me: Identity,
     /// The time that the driver passed with the latest call.
     pub(crate) now: Instant,
-    /// The total time for which the machine has been suspended, as [`Node::slept`] reported it in the latest call.
+    /// The total time for which the machine has been suspended, as `NodeExt::slept` reported it in the latest call.
     pub(crate) slept: Duration,
     /// The live members, their advertised skills, and the keepers for each origin.
     pub(crate) cluster: Cluster,

@@ -1,6 +1,6 @@
 //! Adoption of running tasks whose worker process survives a restart of its member.
 
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Outcome, PoolState, PoolWorker, Task, Ticket};
 
 use crate::cluster::{Cluster, MS, S, skill};

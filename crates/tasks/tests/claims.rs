@@ -1,6 +1,6 @@
 //! A task without retries records its start before it runs, so it starts at most once and is never lost while waiting.
 
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::Outcome;
 
 use crate::cluster::{Cluster, MS, S};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use gossip_core::{Event, Instant, Node};
 use gossip_member::{Output, Settings, Stored};
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 use gossip_tasks::{Extras, News, Outcome, Skill, State, Task, TaskId, Tasks};
 
 pub const MS: Duration = Duration::from_millis(1);

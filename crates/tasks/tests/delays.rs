@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Extras, Outcome, Retry, State, Task};
 
 use crate::cluster::{Cluster, S, skill};

@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, MS, S, skill};
 use crate::stand_ins::{without_retries, work};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::Task;
 
 #[test]

@@ -1,7 +1,7 @@
 //! Looking up a task from a member that has no replica of it.
 
 use crate::cluster::{Cluster, S};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{TaskId, Tasks, TasksConfig};
 
 /// A member that is no keeper of the task.

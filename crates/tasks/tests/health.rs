@@ -1,7 +1,7 @@
 //! Health reports for under-replicated tasks and unreachable workers.
 
 use crate::cluster::{Cluster, S, skill};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Copies, Tasks, TasksConfig, Trouble};
 
 /// Submits a task at member 0, and returns its copies once it is kept.

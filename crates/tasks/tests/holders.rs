@@ -1,6 +1,7 @@
 //! A task waits only for members that have held a replica of it.
 
-use gossip_sim::world::Application;
+use gossip_core::internal::NodeExt as _;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Outcome, Task};
 
 use crate::cluster::{Cluster, S, skill};

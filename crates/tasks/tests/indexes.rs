@@ -1,6 +1,6 @@
 //! Health checks and metrics read indexes instead of scanning the records, so the two must always agree.
 
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Extras, Needs, Task, Trouble};
 
 use crate::cluster::{Cluster, S, skill};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use gossip_core::{Instant, Node};
 use gossip_member::Output;
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 use gossip_tasks::{News, Outcome, State, SubmitError, Task, TaskId, Tasks};
 
 use crate::cluster::{MS, S, skill};

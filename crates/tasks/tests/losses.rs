@@ -1,7 +1,7 @@
 //! Runs that disappear with their process or their machine.
 
 use gossip_core::{Instant, Node};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Outcome, Record, Task, TaskId, Tasks, TasksConfig};
 
 use crate::budgets::alone;

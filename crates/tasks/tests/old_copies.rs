@@ -1,7 +1,7 @@
 //! Task replicas restored from disk, which may be stale and whose age depends on a single member's wall clock.
 
 use gossip_core::kv::{Scope, WriteOptions};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Extras, Outcome, Task};
 
 use crate::cluster::{Cluster, S, skill};

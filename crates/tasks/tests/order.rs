@@ -1,6 +1,6 @@
 //! The order in which tasks are assigned to a worker process.
 
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Outcome, PoolState, PoolWorker, Task};
 
 use crate::cluster::{Cluster, S};

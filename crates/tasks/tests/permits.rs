@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use gossip_member::{Declared, Stored};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Extras, Needs, Outcome, Task};
 
 use crate::cluster::{Cluster, MS, S, skill};

@@ -1,7 +1,7 @@
 //! Multiple workers and skills on one member.
 
 use gossip_core::{Instant, Layer};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{News, PoolState, PoolWorker, Skill, Task, Tasks, TasksConfig};
 
 use crate::budgets::alone;

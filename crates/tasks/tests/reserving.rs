@@ -1,6 +1,6 @@
 //! Reserving a single task, which counts as started only once the worker accepts it.
 
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Outcome, Task};
 
 use crate::cluster::{Cluster, S, skill};

@@ -1,7 +1,7 @@
 //! Members that restart, with or without their disk.
 
 use crate::cluster::{Cluster, S, skill};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Outcome, State, Task, TaskId, Tasks, TasksConfig};
 
 fn state(cluster: &mut Cluster, member: usize, id: TaskId) -> Option<State> {

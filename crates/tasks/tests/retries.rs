@@ -1,7 +1,7 @@
 //! Failed tasks are retried with exponential backoff.
 
 use crate::cluster::{Cluster, S, skill};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Outcome, Task};
 
 #[test]

@@ -3,7 +3,8 @@
 use crate::cluster::{Cluster, MS, S, skill};
 use crate::seeds::seeds;
 use crate::sized;
-use gossip_sim::world::Application;
+use gossip_core::internal::NodeDirectExt as _;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{News, Outcome, State, Task};
 
 /// Submits tasks at random members for this many steps of 100 ms. `disturb` is called before each step.

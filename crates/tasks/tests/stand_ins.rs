@@ -1,6 +1,6 @@
 //! A partitioned member sees the others as down and takes over their tasks. The takeover must not harm those tasks.
 
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Outcome, Task};
 
 use crate::cluster::{Cluster, S, skill};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::cluster::{Cluster, Job, MS, S, skill};
 use crate::seeds::seeds;
 use gossip_core::Instant;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Outcome, Task};
 
 /// A figure in a row: its name and its value.

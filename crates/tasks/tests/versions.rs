@@ -4,7 +4,7 @@ use gossip_core::direct::Direct;
 use gossip_core::reserved::port;
 use gossip_core::{Event, Layer as _};
 use gossip_member::Kind;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::Outcome;
 
 use crate::cluster::{Cluster, S};

@@ -1,11 +1,9 @@
 //! Turns bytes into text. Text is UTF-8 unless it starts with the byte-order mark of UTF-16, and no encoding is guessed.
 //!
-//! This is not a public interface, so all of it is hidden. It may change in any version.
+//! This is not a public interface, and may change in any version.
 
 mod stream;
 mod whole;
 
-#[doc(hidden)]
 pub use stream::utf8_reader;
-#[doc(hidden)]
 pub use whole::{DecodeError, Reason, decode_into, decode_lossy};

@@ -8,27 +8,45 @@ use crate::routing::is_local;
 /// The port of an address that is written without one.
 pub const DEFAULT_PORT: u16 = 7946;
 
+/// A contact (seed node) that has been parsed, but not resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Contact {
+    /// The contact as it was written.
     pub text: String,
+    /// Its IP address or host name.
     pub host: Host,
+    /// Its port, or [`DEFAULT_PORT`] if it has none.
     pub port: u16,
 }
 
+/// The host part of a [`Contact`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Host {
+    /// An IP address.
     Address(IpAddr),
+    /// A name that requires DNS resolution.
     Name(String),
 }
 
+/// The reason why a contact cannot be parsed or resolved.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct ContactError {
+    /// What went wrong.
     pub message: String,
+    /// How to fix it.
     pub hint: String,
 }
+
+impl std::fmt::Display for ContactError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for ContactError {}
 
 impl Contact {
     /// Parses a contact without resolving it. The message of an error begins with the text.

@@ -13,7 +13,11 @@ use crate::options::Options;
 use crate::runtime::{Runtime, Work};
 use crate::task_handle::TaskHandle;
 
-/// `clock` returns the node's time and the Unix time in milliseconds. `drive` makes the task that moves its packets.
+/// Starts a node whose packets are moved by the task that `drive` returns, instead of by sockets. `clock` returns the
+/// node's time and the Unix time in milliseconds.
+///
+/// # Errors
+/// Returns an error if the options are invalid.
 pub fn start(
     runtime: &impl Runtime,
     addr: SocketAddr,

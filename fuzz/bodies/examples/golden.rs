@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::{env, fs, io};
 
-use gossip_core::wire::{ClusterKey, Packet, Sender};
+use gossip_core::internal::wire::{ClusterKey, Packet, Sender};
 use gossip_core::{InvalidPeer, NodeId, Peer};
 use gossip_fuzz_bodies::{Packets, corpus};
 

@@ -1,6 +1,7 @@
 //! Fuzz target for the messages, lists and saved state of `gossip_core::access`.
 
 use gossip_core::access::{Admin, Change, Grant, View};
+use gossip_core::internal::NodeAccessExt as _;
 use gossip_core::{Config, Identity, Instant, KeyPair, Lane, Node, NodeId};
 
 const TODAY: u64 = 1_800_000_000_000;

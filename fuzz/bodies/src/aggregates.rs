@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use gossip_core::aggregate::{Contribution, Values};
+use gossip_core::internal::wire::{ClusterKey, tag};
 use gossip_core::kv::Scope;
 use gossip_core::reserved::key::AGGREGATES;
-use gossip_core::wire::{ClusterKey, tag};
 use gossip_core::{Instant, Lane, Node};
 
 use crate::apart::{self, Aim};

@@ -1,17 +1,17 @@
 //! Packet sections made from a fuzzer's choices: well-formed, of every kind, with any values.
 
-use gossip_core::wire::broadcast::{
+use gossip_core::internal::wire::broadcast::{
     Announcement, Body, Class, Content, MAX_AFTER, MAX_MESSAGE_KEY, MAX_TOPIC, Message, Order, Pushed, Rumour, ShortId,
     TopicHash, Wanted,
 };
-use gossip_core::wire::bulk::{MAX_PARTS, Part, Run};
-use gossip_core::wire::direct::{Answer, Message as Direct, PORTS};
-use gossip_core::wire::kv::{Entry, Fetch, MAX_KEY, Part as KvPart, State};
-use gossip_core::wire::membership::{
+use gossip_core::internal::wire::bulk::{MAX_PARTS, Part, Run};
+use gossip_core::internal::wire::direct::{Answer, Message as Direct, PORTS};
+use gossip_core::internal::wire::kv::{Entry, Fetch, MAX_KEY, Part as KvPart, State};
+use gossip_core::internal::wire::membership::{
     Claim, Coordinate, Join, Notice, Ping, PingReply, PingRequest, Probe, Profile, Record, Suspicion, Welcome,
 };
-use gossip_core::wire::overlay::{Advert, LinkKind, LinkSection};
-use gossip_core::wire::{ClusterKey, tag};
+use gossip_core::internal::wire::overlay::{Advert, LinkKind, LinkSection};
+use gossip_core::internal::wire::{ClusterKey, tag};
 
 use crate::apart::{self, Aim};
 use crate::edit::Edit;

@@ -2,12 +2,12 @@
 
 use std::net::SocketAddr;
 
-use gossip_core::wire::average::Average;
-use gossip_core::wire::broadcast::MAX_INTERESTS;
-use gossip_core::wire::kv::inquiry::Inquiry;
-use gossip_core::wire::progress::Progress;
-use gossip_core::wire::relay::Carried;
-use gossip_core::wire::{
+use gossip_core::internal::wire::average::Average;
+use gossip_core::internal::wire::broadcast::MAX_INTERESTS;
+use gossip_core::internal::wire::kv::inquiry::Inquiry;
+use gossip_core::internal::wire::progress::Progress;
+use gossip_core::internal::wire::relay::Carried;
+use gossip_core::internal::wire::{
     ClusterKey, List, Packet, Section, Sender, Writer, broadcast, bulk, direct, kv, membership, section_sizes,
     streamed, tag,
 };

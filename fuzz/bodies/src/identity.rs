@@ -1,7 +1,7 @@
 //! Fuzz target for the encoding of packets: decoding restores what was encoded, and a packet has only one encoding.
 
-use gossip_core::wire::bulk::{Have, Held};
-use gossip_core::wire::{
+use gossip_core::internal::wire::bulk::{Have, Held};
+use gossip_core::internal::wire::{
     ClusterKey, NoSpace, Packet, Section, Sender, Writer, broadcast, bulk, direct, kv, membership, tag,
 };
 use gossip_core::{Identity, NodeId};

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use gossip_core::wire::{ClusterKey, Writer};
+use gossip_core::internal::wire::{ClusterKey, Writer};
 use gossip_core::{Config, Identity, Instant, Lane, Node, NodeId};
 
 use crate::input::Input;

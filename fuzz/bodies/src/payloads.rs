@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gossip_core::broadcast::{Class, MessageId, SendOptions, Survey};
+use gossip_core::internal::BroadcastsMutExt as _;
+use gossip_core::internal::unread::Arrears;
+use gossip_core::internal::wire::broadcast::ShortId;
+use gossip_core::internal::wire::bulk::{Part, Run};
+use gossip_core::internal::wire::{ClusterKey, tag};
 use gossip_core::kv::Scope;
-use gossip_core::unread::Arrears;
-use gossip_core::wire::broadcast::ShortId;
-use gossip_core::wire::bulk::{Part, Run};
-use gossip_core::wire::{ClusterKey, tag};
 use gossip_core::{Event, Instant, Lane, Node};
 
 use crate::apart::{self, Aim};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::wire::kv::{Entry, Previous, State};
+use gossip_core::internal::wire::{ClusterKey, Writer, tag};
 use gossip_core::kv::Scope;
-use gossip_core::wire::kv::{Entry, Previous, State};
-use gossip_core::wire::{ClusterKey, Writer, tag};
 use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId};
 
 use crate::input::Input;

@@ -2,17 +2,17 @@
 
 use gossip_collections::varint;
 use gossip_core::NodeId;
-use gossip_core::wire::broadcast::{
+use gossip_core::internal::wire::broadcast::{
     Announcement, Interests, Message, Pushed, Receipt as Asked, Rumour, ShortId, TopicHash, Wanted,
 };
-use gossip_core::wire::bulk::{Part, Run};
-use gossip_core::wire::direct::{Answer, Message as Direct};
-use gossip_core::wire::kv::{Entry, Fetch, Part as KvPart, Previous, Receipt};
-use gossip_core::wire::membership::{
+use gossip_core::internal::wire::bulk::{Part, Run};
+use gossip_core::internal::wire::direct::{Answer, Message as Direct};
+use gossip_core::internal::wire::kv::{Entry, Fetch, Part as KvPart, Previous, Receipt};
+use gossip_core::internal::wire::membership::{
     Coordinate, Join, Notice, Ping, PingReply, PingRequest, Probe, Profile, Record, Suspicion, Welcome,
 };
-use gossip_core::wire::overlay::{Advert, LinkSection};
-use gossip_core::wire::{Item, NoSpace, Writer, tag};
+use gossip_core::internal::wire::overlay::{Advert, LinkSection};
+use gossip_core::internal::wire::{Item, NoSpace, Writer, tag};
 
 /// Content of one section.
 #[derive(Debug, PartialEq)]

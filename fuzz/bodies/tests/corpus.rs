@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::panic::catch_unwind;
 
-use gossip_core::wire::tag;
+use gossip_core::internal::wire::tag;
 use gossip_fuzz_bodies::Reached;
 
 /// Selects the size of a test: `small` by default, or `full` if `GOSSIP_FULL` or `GOSSIP_LONG` is set.

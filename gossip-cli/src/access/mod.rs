@@ -10,8 +10,9 @@ use std::time::{Duration, SystemTime};
 
 use gossip_api::current::{Access, GetAccess, GetKeyInvite, InvitedMember, UsedInvite, millis};
 use gossip_core::{KeyPair, Keyring};
-use gossip_mesh::access::{AccessError, Admin, Change, Grant, View, access_error};
-use gossip_mesh::{Invite, secrets};
+use gossip_mesh::Invite;
+use gossip_mesh::access::{AccessError, Admin, Change, Grant, View};
+use gossip_mesh::internal::access_error;
 use zeroize::Zeroizing;
 
 pub(crate) use self::change::{expel, revoke, rotate};
@@ -50,7 +51,7 @@ impl Present {
     /// Reads the admin key. Call this only once, because the file may be a pipe.
     fn admin(&self, path: &Path) -> Result<Admin, Failure> {
         let hint = "pass the file created by `gossip invite --new` or `--adopt`";
-        let text = secrets::read_secret(path, "admin", hint).map_err(failure)?;
+        let text = gossip_mesh::internal::read_secret(path, "admin", hint).map_err(failure)?;
         let invalid = |_| Failure::input(format!("{} does not contain an admin key pair", path.display())).hint(hint);
         Ok(Admin::new(KeyPair::parse(&text).map_err(invalid)?, self.view.cluster()))
     }

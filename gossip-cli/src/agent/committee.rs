@@ -8,6 +8,7 @@ use gossip_committee::registry::{Outcome, Poll, Registry};
 use gossip_committee::{Mode, Trouble};
 use gossip_core::{Members, NodeId};
 use gossip_mesh::committee::Committee;
+use gossip_mesh::internal::CommitteeExt as _;
 
 use crate::agent::feed::Feed;
 use crate::profile::Profile;

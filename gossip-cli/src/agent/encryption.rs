@@ -1,7 +1,7 @@
 //! Applies a reloaded keyring or invite, and warns of mistakes that leave a cluster with its old key.
 
 use gossip_core::Keyring;
-use gossip_mesh::secrets::key_names;
+use gossip_mesh::internal::key_names;
 use gossip_mesh::{Invite, Mesh};
 
 use crate::config::Change;

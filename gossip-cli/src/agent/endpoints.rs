@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use gossip_mesh::Builder;
+use gossip_mesh::internal::BuilderExt as _;
 use gossip_mesh::transport::DEFAULT_PORT;
 
 use super::address;

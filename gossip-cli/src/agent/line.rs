@@ -3,7 +3,7 @@
 use gossip_api::current::{Event, EventKind, Json as _, KeyChange, Message};
 use gossip_core::broadcast::MessageId;
 use gossip_core::kv::{StoredKey, Version};
-use gossip_mesh::messages::StoredMessage;
+use gossip_mesh::internal::StoredMessage;
 use serde_json::Value;
 
 use super::content::content;

@@ -1,6 +1,7 @@
 //! The member's settings, as the command line and the configuration file give them.
 
 use gossip_core::Keyring;
+use gossip_mesh::internal::BuilderExt as _;
 use gossip_mesh::{Builder, Cause, Error, ErrorKind, Mesh, secrets};
 
 use super::defaults::{self, Defaults};

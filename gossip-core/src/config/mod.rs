@@ -1,6 +1,6 @@
 //! Node configuration. Each setting documents its unit, range and default, and what happens when a limit is reached.
 
-mod ablation;
+pub(crate) mod ablation;
 mod broadcast;
 mod direct;
 #[cfg(feature = "serde")]
@@ -19,11 +19,7 @@ use alloc::string::String;
 use core::fmt;
 use core::time::Duration;
 
-#[cfg(not(feature = "ablation"))]
 pub(crate) use ablation::Safeguard;
-#[cfg(feature = "ablation")]
-#[doc(hidden)]
-pub use ablation::Safeguard;
 pub use broadcast::{BroadcastConfig, BroadcastMode};
 pub use direct::DirectConfig;
 pub use kv::KvConfig;

@@ -31,23 +31,17 @@
 
 mod contact;
 #[cfg(feature = "kv")]
-mod contact_check;
+pub(crate) mod contact_check;
 mod contacts;
 #[cfg(feature = "kv")]
 mod first_copy;
 #[cfg(feature = "kv")]
 mod initial_sync;
 #[cfg(feature = "kv")]
-mod readiness;
+pub(crate) mod readiness;
 mod trouble;
 
-#[cfg(feature = "kv")]
-#[doc(hidden)]
-pub use contact_check::Heard;
 pub use contacts::Contacts;
 #[cfg(feature = "kv")]
 pub use readiness::Readiness;
-#[cfg(feature = "kv")]
-#[doc(hidden)]
-pub use readiness::StartupLayer;
 pub use trouble::{ContactFault, ContactTrouble};

@@ -24,12 +24,6 @@ impl<P: Peer> Node<P> {
         self.broadcast.facade(*now, table.live().len().saturating_sub(1), config)
     }
 
-    /// Returns the number of publishers whose sequence numbers this node remembers, including former members.
-    #[doc(hidden)]
-    pub fn known_publishers(&self) -> usize {
-        self.broadcast.known_publishers()
-    }
-
     /// Returns the addresses of this node's neighbours in the broadcast overlay: a few nearby members, a random one,
     /// and those that selected this node.
     pub fn neighbours(&self) -> impl Iterator<Item = &P> + '_ {

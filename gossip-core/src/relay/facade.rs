@@ -27,7 +27,6 @@ pub struct Route<P> {
     /// Whether all packets use the stream lane.
     pub is_stream_only: bool,
     /// Since when the member has been reachable only over the stream lane.
-    #[doc(hidden)]
     pub stream_only_since: Option<Instant>,
     /// Whether the member reports that it is unreachable at its advertised address.
     pub is_behind_nat: bool,

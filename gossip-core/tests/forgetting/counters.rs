@@ -1,6 +1,6 @@
 //! Deleting a counter frees its space, and the deleted count is never resurrected.
 
-use gossip_core::wire::{section_sizes, tag};
+use gossip_core::internal::wire::{section_sizes, tag};
 
 use super::*;
 

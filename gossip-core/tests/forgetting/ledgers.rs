@@ -1,8 +1,8 @@
 //! Deletion and expiry of keys that hold the totals of retired writers.
 
 use gossip_core::Lane;
-use gossip_core::wire::kv::{Entry, State};
-use gossip_core::wire::tag;
+use gossip_core::internal::wire::kv::{Entry, State};
+use gossip_core::internal::wire::tag;
 
 use super::*;
 use crate::cluster::lab::packet;

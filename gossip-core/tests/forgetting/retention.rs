@@ -1,5 +1,7 @@
 //! Expired keys are retained for absent members, up to a memory limit.
 
+use gossip_core::internal::NodeKeysExt as _;
+
 use super::*;
 
 const SMALL_BUDGET: Option<usize> = Some(500_000);

@@ -1,5 +1,6 @@
 //! Tombstones and expired entries do not count against the store's limits.
 
+use gossip_core::internal::NodeKeysExt as _;
 use gossip_core::kv::{KvError, Quorum};
 use gossip_core::reserved::key::{COMMITTEE, WORK};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use gossip_core::wire::membership::{Claim, Suspicion};
-use gossip_core::wire::{section_sizes, tag};
+use gossip_core::internal::wire::membership::{Claim, Suspicion};
+use gossip_core::internal::wire::{section_sizes, tag};
 use gossip_core::{Config, Event, Identity, Node, NodeId, Status};
 
 use super::kinds::{STRANGER, record, section, stranger};

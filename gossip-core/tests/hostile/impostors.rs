@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::NodeJournalExt as _;
+use gossip_core::internal::wire::broadcast::{Class, Message};
+use gossip_core::internal::wire::kv::{Entry, Previous, State};
+use gossip_core::internal::wire::membership::{Claim, Notice, Ping, Probe};
+use gossip_core::internal::wire::relay::Carried;
+use gossip_core::internal::wire::{ClusterKey, NoSpace, Writer, section_sizes, tag};
 #[cfg(feature = "reports")]
 use gossip_core::kv::Scope;
-use gossip_core::wire::broadcast::{Class, Message};
-use gossip_core::wire::kv::{Entry, Previous, State};
-use gossip_core::wire::membership::{Claim, Notice, Ping, Probe};
-use gossip_core::wire::relay::Carried;
-use gossip_core::wire::{ClusterKey, NoSpace, Writer, section_sizes, tag};
 use gossip_core::{BroadcastMode, Config, Event, Identity, Lane, Node, Status};
 
 use super::kinds::{STRANGER, node, record, section, stranger};

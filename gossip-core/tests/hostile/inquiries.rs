@@ -1,8 +1,8 @@
 //! KV_DOUBTING and KV_INQUIRY from unknown senders, and with extreme numbers from a member.
 
+use gossip_core::internal::wire::kv::inquiry::Inquiry;
+use gossip_core::internal::wire::{ClusterKey, NoSpace, Packet, Section, Writer, tag};
 use gossip_core::kv::Scope;
-use gossip_core::wire::kv::inquiry::Inquiry;
-use gossip_core::wire::{ClusterKey, NoSpace, Packet, Section, Writer, tag};
 use gossip_core::{Identity, Lane};
 
 use super::busy_pair;

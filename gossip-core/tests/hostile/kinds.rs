@@ -1,13 +1,13 @@
 //! One sample packet of each kind. The sender is a non-member at address 99, and refers to a victim at address 77.
 
-use gossip_core::wire::broadcast::{Announcement, Class, Message, Pushed, Receipt as Asked, ShortId, Wanted};
-use gossip_core::wire::direct::{Answer, Message as Direct};
-use gossip_core::wire::kv::{Entry, Fetch, Part as KvPart, Previous, Receipt, State};
-use gossip_core::wire::membership::{
+use gossip_core::internal::wire::broadcast::{Announcement, Class, Message, Pushed, Receipt as Asked, ShortId, Wanted};
+use gossip_core::internal::wire::direct::{Answer, Message as Direct};
+use gossip_core::internal::wire::kv::{Entry, Fetch, Part as KvPart, Previous, Receipt, State};
+use gossip_core::internal::wire::membership::{
     Claim, Join, Notice, Ping, PingReply, PingRequest, Probe, Profile, Record, Suspicion, Welcome,
 };
-use gossip_core::wire::overlay::{Advert, LinkKind, LinkSection};
-use gossip_core::wire::{ClusterKey, NoSpace, Writer, tag};
+use gossip_core::internal::wire::overlay::{Advert, LinkKind, LinkSection};
+use gossip_core::internal::wire::{ClusterKey, NoSpace, Writer, tag};
 use gossip_core::{Identity, NodeId};
 
 use crate::cluster::id;

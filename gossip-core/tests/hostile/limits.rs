@@ -1,13 +1,13 @@
 //! A member floods the node with thousands of distinct packets of each kind, leaving it no time to respond. Once the
 //! node's tables are full, its memory use stops growing and its counters record the drops.
 
+use gossip_core::internal::wire::broadcast::{Announcement, Class, Message, Pushed, Receipt as Asked, ShortId};
+use gossip_core::internal::wire::direct::Message as Direct;
+use gossip_core::internal::wire::kv::{Entry, Fetch, Part, Receipt, State};
+use gossip_core::internal::wire::membership::{Claim, Notice, Ping, PingRequest, Probe, Profile, Suspicion};
+use gossip_core::internal::wire::overlay::{LinkKind, LinkSection};
+use gossip_core::internal::wire::{ClusterKey, NoSpace, Writer, tag};
 use gossip_core::kv::Scope;
-use gossip_core::wire::broadcast::{Announcement, Class, Message, Pushed, Receipt as Asked, ShortId};
-use gossip_core::wire::direct::Message as Direct;
-use gossip_core::wire::kv::{Entry, Fetch, Part, Receipt, State};
-use gossip_core::wire::membership::{Claim, Notice, Ping, PingRequest, Probe, Profile, Suspicion};
-use gossip_core::wire::overlay::{LinkKind, LinkSection};
-use gossip_core::wire::{ClusterKey, NoSpace, Writer, tag};
 use gossip_core::{Config, Identity, Lane, NodeId, Stats};
 
 use super::kinds::{ask_fates, node, record, section};

@@ -1,6 +1,6 @@
 //! Pagination of the message history: who may request pages, and which responses advance this node's cursor.
 
-use gossip_core::wire::{ClusterKey, Packet, Section, tag};
+use gossip_core::internal::wire::{ClusterKey, Packet, Section, tag};
 use gossip_core::{Config, Identity, Lane, NodeId};
 
 use super::kinds::{STRANGER, node, section, stranger};

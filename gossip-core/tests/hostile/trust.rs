@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use gossip_core::internal::wire::{ClusterKey, Packet, Sender, section_sizes, tag};
 use gossip_core::kv::Scope;
-use gossip_core::wire::{ClusterKey, Packet, Sender, section_sizes, tag};
 use gossip_core::{BroadcastMode, Config, Identity, Lane, Node};
 
 use super::kinds::{self, STRANGER, node, section, stranger};

@@ -4,9 +4,9 @@
 mod net;
 mod workload;
 
+use gossip_core::internal::wire::membership::{Claim, Profile, Record};
+use gossip_core::internal::wire::tag;
 use gossip_core::kv::{KvError, Scope};
-use gossip_core::wire::membership::{Claim, Profile, Record};
-use gossip_core::wire::tag;
 use gossip_core::{Config, Identity, Instant, Lane, Node};
 
 use self::net::{Net, SUBJECT, TURNS_PER_SECOND};

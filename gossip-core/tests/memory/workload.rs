@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use gossip_core::Config;
 use gossip_core::broadcast::SendOptions;
+use gossip_core::internal::BroadcastsExt as _;
 use gossip_core::kv::{Scope, WriteOptions};
 
 use super::net::{Net, SUBJECT};

@@ -3,15 +3,15 @@
 
 use std::fmt::Display;
 
-use gossip_core::wire::average::Average;
-use gossip_core::wire::direct::Held;
-use gossip_core::wire::flow::{Question, Report};
-use gossip_core::wire::heads::{Digest, Head};
-use gossip_core::wire::kv::inquiry::{Inquiry, KeyHeads, Run, Stretch};
-use gossip_core::wire::pages::{Cursor, Page};
-use gossip_core::wire::progress::Progress;
-use gossip_core::wire::relay::{Carried, Path};
-use gossip_core::wire::{streamed, tag};
+use gossip_core::internal::wire::average::Average;
+use gossip_core::internal::wire::direct::Held;
+use gossip_core::internal::wire::flow::{Question, Report};
+use gossip_core::internal::wire::heads::{Digest, Head};
+use gossip_core::internal::wire::kv::inquiry::{Inquiry, KeyHeads, Run, Stretch};
+use gossip_core::internal::wire::pages::{Cursor, Page};
+use gossip_core::internal::wire::progress::Progress;
+use gossip_core::internal::wire::relay::{Carried, Path};
+use gossip_core::internal::wire::{streamed, tag};
 use gossip_core::{Identity, Lane, NodeId, Peer};
 
 use super::{Names, bytes, hex, items};

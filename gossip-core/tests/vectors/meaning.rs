@@ -5,17 +5,17 @@ mod apart;
 
 use std::fmt::{Display, Write as _};
 
-use gossip_core::wire::broadcast::{
+use gossip_core::internal::wire::broadcast::{
     Announcement, Body, Class, Content, Interests, Receipt as Asked, Section as Broadcast, ShortId,
 };
-use gossip_core::wire::bulk::{Get, Have, Held, Part, Run, Section as Bulk};
-use gossip_core::wire::direct::Section as Direct;
-use gossip_core::wire::kv::{
+use gossip_core::internal::wire::bulk::{Get, Have, Held, Part, Run, Section as Bulk};
+use gossip_core::internal::wire::direct::Section as Direct;
+use gossip_core::internal::wire::kv::{
     ContextPage, Delta, Entry, Fetch, Part as KvPart, Receipt, Section as Kv, Seen, State, States,
 };
-use gossip_core::wire::membership::{Claim, Coordinate, Ping, Record, Section as Membership, Suspicion};
-use gossip_core::wire::overlay::{Advert, LinkSection};
-use gossip_core::wire::{List, Section};
+use gossip_core::internal::wire::membership::{Claim, Coordinate, Ping, Record, Section as Membership, Suspicion};
+use gossip_core::internal::wire::overlay::{Advert, LinkSection};
+use gossip_core::internal::wire::{List, Section};
 use gossip_core::{Identity, NodeId, Peer};
 
 /// Returns the name of an id.

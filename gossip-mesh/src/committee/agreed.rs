@@ -8,6 +8,7 @@ use gossip_committee::registry::{Command, Condition, Reply};
 use super::{AgreedMap, COMMITTEE_TIMEOUT};
 use crate::codec::Codec;
 use crate::error::{Error, ErrorKind, Result};
+use crate::internal::CommitteeExt as _;
 use crate::mesh::Mesh;
 use crate::transport::Address;
 

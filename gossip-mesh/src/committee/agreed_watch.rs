@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use futures_lite::future::or;
 use gossip_committee::registry::{self, ClientNews};
-use gossip_handle::Sweeper;
+use gossip_handle::internal::Sweeper;
 use tokio::sync::Notify;
 
 use super::agreed_map::{View, copy_of};

@@ -19,6 +19,7 @@ use gossip_member::Profile;
 
 use super::{COMMITTEE_TIMEOUT, Changes, Claim, Committee};
 use crate::error::Result;
+use crate::internal::MeshExt as _;
 use crate::mesh::Mesh;
 use crate::subscription::{Source, Subscription};
 use crate::transport::Address;

@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use futures_lite::future::or;
 use gossip_committee::Refused;
+use gossip_core::internal::NodeExt as _;
 use gossip_core::{Node, NodeId};
+use gossip_member::internal::ServicesExt as _;
 use gossip_member::{Profile, Services};
 
 use super::{COMMITTEE_TIMEOUT, Committee, CommitteeError, Faults, Growth, Mode, not_joined, to_mesh_error};
 use crate::error::{Error, ErrorKind, Result};
+use crate::internal::{CommitteeExt as _, MeshExt as _};
 use crate::mesh::Mesh;
 use crate::transport::Address;
 

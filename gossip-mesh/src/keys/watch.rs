@@ -8,6 +8,7 @@ use gossip_handle::Handle;
 
 use super::{ChangeLog, View};
 use crate::error::Result;
+use crate::internal::MeshKeysExt as _;
 use crate::mesh::Mesh;
 use crate::subscription::Source;
 use crate::transport::Address;

@@ -3,6 +3,7 @@
 use gossip_core::broadcast::Message;
 use gossip_core::reserved::topic::PREFIX;
 use gossip_core::{Event, Instant, Peer};
+use gossip_handle::internal::EventsExt as _;
 use gossip_handle::{Events, Handle};
 
 use super::stored::StoredMessage;

@@ -7,9 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use gossip_core::broadcast::Message;
-use gossip_core::event_queue::Kind;
+use gossip_core::internal::event_queue::Kind;
 use gossip_core::{Event, Peer};
-use gossip_handle::{EventFilter, Events, Handle};
+use gossip_handle::internal::{EventFilter, EventsExt as _, HandleExt as _};
+use gossip_handle::{Events, Handle};
 
 use super::batch::{Batch, MAX_BATCH_MESSAGES, Room};
 use super::past::Past;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
 use gossip_core::Instant;
-use gossip_core::unread::{Arrears, Unread};
+use gossip_core::internal::unread::{Arrears, Unread};
 use tokio::sync::mpsc;
 
 use super::stored::StoredMessage;

@@ -6,6 +6,7 @@ use gossip_member::reach::{AskError, Findings};
 use tokio::sync::oneshot;
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::internal::MeshExt as _;
 use crate::lock;
 use crate::mesh::Mesh;
 use crate::transport::Address;

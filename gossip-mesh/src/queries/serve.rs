@@ -12,6 +12,7 @@ use gossip_member::query::{Limits, News, Question};
 use super::check_name;
 use crate::error::{BoxError, Result};
 use crate::handler::Handler;
+use crate::internal::MeshExt as _;
 use crate::lock;
 use crate::mesh::{Mesh, Phase, Shared};
 use crate::transport::Address;

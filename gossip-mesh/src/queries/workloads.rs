@@ -6,6 +6,7 @@ use std::time::Duration;
 use gossip_core::NodeId;
 use gossip_member::query::{News, Query, Reply, Workload};
 
+use crate::internal::{MeshExt as _, RepliesExt as _};
 use crate::mesh::Mesh;
 use crate::transport::Address;
 

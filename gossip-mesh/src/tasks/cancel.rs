@@ -6,6 +6,7 @@ use tokio::sync::oneshot;
 
 use super::{Queue, Submitted};
 use crate::error::{Error, ErrorKind, Result};
+use crate::internal::tasks::MeshTasksExt as _;
 use crate::lock;
 use crate::transport::Address;
 

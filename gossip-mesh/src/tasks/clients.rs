@@ -156,7 +156,7 @@ impl Clients {
     }
 }
 
-/// The low-level interface to the task queue, returned by [`Mesh::task_queue`](crate::Mesh::task_queue). It is for
+/// The low-level interface to the task queue, returned by `MeshTasksExt::task_queue`. It is for
 /// workers outside this process and for monitors. It is cheap to clone.
 #[derive(Clone)]
 pub struct Queue<P: Address = SocketAddr>(pub(super) Arc<Shared<P>>);

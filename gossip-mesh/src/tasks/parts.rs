@@ -6,6 +6,7 @@ use bytes::Bytes;
 use gossip_tasks::{Record, TaskId, Tasks};
 
 use super::{STATE_POLL_INTERVAL, Submitted, Watch};
+use crate::internal::tasks::MeshTasksExt as _;
 use crate::transport::Address;
 
 /// A chunk of a streamed result.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use gossip_tasks::{Extras, Needs, Skill, Task};
 
 use crate::error::{Error, Result};
+use crate::internal::tasks::SubmissionExt;
 use crate::members::require_tag;
 
 /// Maximum length of an idempotency key, in bytes.
@@ -29,19 +30,9 @@ impl Submission {
     /// The maximum delay. A larger value is most likely a timestamp or in the wrong unit.
     pub const MAX_DELAY: Duration = Duration::from_secs(366 * 24 * 3600);
 
-    /// The default number of retries for calls that wait for the result, whose caller sees a failure.
-    #[doc(hidden)]
-    pub const RETRIES_IF_AWAITED: u8 = 2;
-
     /// Creates a task for a worker that has `skill`.
     pub fn new(skill: &str, input: impl AsRef<[u8]>) -> Self {
         Self::of(parse_skill(skill).map(|skill| Task::new(skill, input.as_ref())), Extras::default())
-    }
-
-    /// Takes a task and its settings as they are, without the checks of the options.
-    #[doc(hidden)]
-    pub fn from_parts(task: Task, extras: Extras) -> Self {
-        Self::of(Ok(task), extras)
     }
 
     fn of(task: Result<Task>, extras: Extras) -> Self {
@@ -109,13 +100,6 @@ impl Submission {
     /// Indicates that the idempotency key was just generated, so that a member that has just started need not wait.
     pub fn first_attempt(mut self) -> Self {
         self.may_be_repeated = false;
-        self
-    }
-
-    /// See [`Extras::mark_key_as_generated`].
-    #[doc(hidden)]
-    pub fn with_generated_key(mut self) -> Self {
-        self.extras.mark_key_as_generated();
         self
     }
 
@@ -200,4 +184,15 @@ impl Submission {
 
 pub(crate) fn parse_skill(text: &str) -> Result<Skill> {
     text.parse().map_err(|error| Error::invalid(format!("{text:?}: {error}")))
+}
+
+impl SubmissionExt for Submission {
+    fn from_parts(task: Task, extras: Extras) -> Self {
+        Self::of(Ok(task), extras)
+    }
+
+    fn with_generated_key(mut self) -> Self {
+        self.extras.mark_key_as_generated();
+        self
+    }
 }

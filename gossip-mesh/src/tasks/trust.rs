@@ -7,6 +7,7 @@ use gossip_tasks::{Needs, RateError, Score, TaskId, Verdict, rank_for_key};
 
 use super::{Queue, Submitted, parse_skill, unknown_task_error};
 use crate::error::{Error, Result};
+use crate::internal::tasks::MeshTasksExt as _;
 use crate::members::Member;
 use crate::mesh::Mesh;
 use crate::transport::Address;

@@ -19,6 +19,7 @@ use super::load::Meter;
 use super::{Order, Queue, Run, parse_skill};
 use crate::error::{BoxError, Error, Result};
 use crate::handler::{Failure, Handler};
+use crate::internal::tasks::MeshTasksExt as _;
 use crate::mesh::Mesh;
 use crate::transport::Address;
 

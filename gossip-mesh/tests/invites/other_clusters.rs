@@ -3,6 +3,7 @@
 use std::fs;
 
 use gossip_mesh::access::{Admin, Change};
+use gossip_mesh::internal::BuilderExt as _;
 use gossip_mesh::secrets::{KeyPair, Keyring};
 use gossip_mesh::testing::Network;
 use gossip_mesh::{BoxError, Builder, Bytes, Cause, Invite};

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use gossip_mesh::internal::tasks::MeshTasksExt as _;
 use gossip_mesh::tasks::{Submission, TasksConfig, Verdict};
 use gossip_mesh::testing::Network;
 use gossip_mesh::{BoxError, ErrorKind, Mesh};

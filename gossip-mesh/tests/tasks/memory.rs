@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gossip_mesh::ErrorKind;
+use gossip_mesh::internal::tasks::SubmissionExt as _;
 use gossip_mesh::tasks::{Submission, TasksConfig};
 use gossip_mesh::testing::Network;
 

@@ -1,6 +1,7 @@
 //! The options of a submission.
 
 use gossip_mesh::ErrorKind;
+use gossip_mesh::internal::tasks::MeshTasksExt as _;
 use gossip_mesh::queries::Query;
 use gossip_mesh::tasks::Submission;
 use gossip_mesh::testing::Network;

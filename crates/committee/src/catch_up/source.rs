@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use gossip_collections::backoff;
 use gossip_core::config::TransportConfig;
-use gossip_core::{Instant, Link, Node, NodeId, Peer};
+use gossip_core::internal::{Link, NodeDirectExt as _};
+use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::committee::Committee;
 use crate::heartbeat::HEARTBEAT_INTERVAL;

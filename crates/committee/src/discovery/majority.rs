@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use gossip_core::internal::{MembersExt as _, NodeExt as _};
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
 use crate::committee::{Committee, HeldOutput};

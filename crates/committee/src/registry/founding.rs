@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::MembersExt as _;
 use gossip_core::kv::{Quorum, Scope};
 use gossip_core::{Instant, Node, NodeId, Peer};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use arc_malachitebft_core_types::{NilOrVal, SignedMessage};
 use gossip_core::NodeId;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use crate::cluster::{Cluster, seeds};
 use crate::committee::Committee;

@@ -7,7 +7,7 @@ use gossip_committee::registry::{Client, ClientNews, Command, Condition, Held, K
 use gossip_committee::{Answer, Faults, Refused, Ticket, Trouble};
 use gossip_core::{Config, Instant, Node, NodeId};
 use gossip_member::{Output, Problem, Stored};
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 

@@ -4,7 +4,7 @@ use gossip_committee::registry::Held;
 use gossip_committee::{Answer, KEY};
 use gossip_core::kv::Scope;
 use gossip_member::Stored;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use gossip_committee::{Answer, Faults, PORT, Refused, Trouble};
 use gossip_core::direct::Direct;
 use gossip_core::{Event, Layer as _};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 

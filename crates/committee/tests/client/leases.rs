@@ -1,7 +1,7 @@
 //! Lock requests (claims) and their leases.
 
 use gossip_committee::registry::Held;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 

@@ -3,7 +3,7 @@
 use gossip_committee::PORT;
 use gossip_core::direct::Direct;
 use gossip_core::{Event, Layer as _};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 

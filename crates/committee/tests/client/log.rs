@@ -1,7 +1,7 @@
 //! Corrupt or unwritable logs.
 
 use gossip_committee::Trouble;
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 
 use super::cluster::{Cluster, SECOND};
 

@@ -1,7 +1,7 @@
 //! Members that cannot reach a majority.
 
 use gossip_committee::Trouble;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 

@@ -2,7 +2,7 @@
 
 use gossip_committee::registry::Reply;
 use gossip_committee::{Answer, Ticket};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use gossip_committee::Faults;
 use gossip_member::Growth;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 

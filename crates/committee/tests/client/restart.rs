@@ -1,6 +1,6 @@
 //! Locks that a member held before it restarted.
 
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 

@@ -8,7 +8,7 @@ use gossip_core::direct::Direct;
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Layer as _};
 use gossip_member::{Kind, Stored};
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 use crate::faults::cluster::seeds;

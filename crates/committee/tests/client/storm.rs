@@ -1,7 +1,7 @@
 //! Locks under random restarts, partitions, and full, hung or corrupt disks. `GOSSIP_SEEDS` selects the seeds.
 
 use gossip_committee::registry::Held;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 use crate::faults::cluster::seeds;

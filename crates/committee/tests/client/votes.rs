@@ -1,6 +1,6 @@
 //! Voters that are alive but unable to vote.
 
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::{Cluster, SECOND};
 

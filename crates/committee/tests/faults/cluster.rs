@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use gossip_committee::{Answer, Committee, Faults, Machine, Moment, News, Put, Reader, Ticket, Write};
 use gossip_core::{Config, Instant, KeyPair, NodeId};
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 
 pub(crate) use self::seeds::seeds;
 

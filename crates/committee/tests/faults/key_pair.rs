@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossip_committee::Faults;
 use gossip_committee::registry::Command;
 use gossip_core::Instant;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::Cluster;
 use crate::solo::{Solo, key};

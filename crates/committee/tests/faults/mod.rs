@@ -10,8 +10,8 @@ use std::time::Duration;
 use cluster::{Chain, Cluster, seeds};
 use gossip_committee::{Committee, Mode};
 use gossip_core::{Config, Layer, Node};
+use gossip_sim::internal::world::Application;
 use gossip_sim::lab::{Lab, NoLayer};
-use gossip_sim::world::Application;
 use storm::{Faults, storm};
 
 #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::NodeId;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use super::cluster::Cluster;
 

@@ -12,6 +12,7 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::NodeJournalExt as _;
 use gossip_core::{Instant, Node, Peer};
 
 use super::journal::{Journal, MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT};

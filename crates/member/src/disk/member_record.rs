@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::NodeJournalExt as _;
 use gossip_core::{Instant, Node, Peer};
 
 /// Rate limit for updates caused only by new messages: this delay per byte of the record, or at most 1 kB per second.

@@ -1,5 +1,6 @@
 //! Health checks for the key-value store's capacity: its limits, the resulting problems, and advice on freeing space.
 
+use gossip_core::internal::NodeKeysExt as _;
 use gossip_core::{Node, Peer};
 
 use super::limit::Limit;

@@ -2,6 +2,7 @@
 //!
 //! Those for tasks and the committee are in `services`.
 
+use gossip_core::internal::ReadinessExt as _;
 use gossip_core::lifecycle::{ContactFault, Contacts, Readiness};
 use gossip_core::{Instant, Node, Peer};
 

@@ -44,7 +44,7 @@ pub(super) fn idempotency_key(hash: u128) -> String {
 }
 
 pub(super) fn is_idempotency_key(key: &str) -> bool {
-    crate::internal::is_permit(key) && key.split('.').nth(2) == Some("key")
+    crate::internal_keys::is_permit(key) && key.split('.').nth(2) == Some("key")
 }
 
 pub(super) const RESERVED: &str = "reserved";
@@ -135,7 +135,7 @@ impl Watermark {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::is_internal_agreed as is_internal;
+    use crate::internal_keys::is_internal_agreed as is_internal;
 
     #[test]
     fn permits_of_all_versions_are_read() {

@@ -6,6 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use gossip_core::broadcast::BroadcastError;
+use gossip_core::internal::MembersExt as _;
 use gossip_core::reserved::topic;
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 

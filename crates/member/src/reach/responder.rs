@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use gossip_core::direct::{DirectId, Undelivered};
+use gossip_core::internal::{MembersExt as _, NodeExt as _};
 use gossip_core::reserved::{port, topic};
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 use siphasher::sip::SipHasher13;

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use gossip_core::internal::MembersExt as _;
 use gossip_core::{Member, Members, NodeId, Peer, Status};
 
 use crate::placement::Placement;

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use gossip_committee::registry::Reply;
 use gossip_committee::{Answer, Faults, MAX_SEATS, Ticket};
-use gossip_core::lifecycle::Heard;
+use gossip_core::internal::Heard;
 use gossip_core::{Instant, NodeId, Peer};
 
 use crate::lifecycle::Awaited;

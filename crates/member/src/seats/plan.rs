@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use gossip_committee::registry::Registry;
 use gossip_committee::{Committee, Faults, Presence};
+use gossip_core::internal::MembersExt as _;
 use gossip_core::{Members, NodeId, Peer, Status};
 
 use super::Cx;

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use gossip_committee::registry::ClientNews;
 use gossip_committee::{Faults, Refused};
-use gossip_core::lifecycle::Heard;
+use gossip_core::internal::{ContactsExt as _, Heard, ReadinessExt as _};
 use gossip_core::{Instant, Node, Peer};
 
 use super::Services;
 use crate::health::{self, Problem};
+use crate::internal::ServicesExt;
 use crate::lifecycle::{Awaited, Component, Phase, UnfinishedWork};
 use crate::output::Output;
 use crate::seats::{Cx, Growth, Seats, find_waiting, is_valid_size};
@@ -55,13 +56,6 @@ impl<P: Peer> Services<P> {
     /// majority.
     pub fn awaits_committee(&self) -> bool {
         self.seats.awaited().is_some()
-    }
-
-    /// Returns whether this member would know of a committee by now. New members that have only met each other cannot
-    /// rule one out, although each [knows its peers' keys](Self::knows_cluster).
-    #[doc(hidden)]
-    pub fn has_found_cluster(&self) -> bool {
-        self.knows_cluster() && self.readiness.is_ready()
     }
 
     /// Runs on committee and membership events, when the member has joined or starts draining, and on the seats' timer.
@@ -190,12 +184,15 @@ impl<P: Peer> Services<P> {
         let live = others.iter().filter(|id| node.members().get(**id).is_some_and(|it| it.status.is_live()));
         committee.has_vote() && live.count() < committee.faults().quorum(others.len())
     }
+}
 
-    /// Removes the members that the last access change expelled from a committee of named members. A committee with a
-    /// size replaces them itself.
+impl<P: Peer> ServicesExt<P> for Services<P> {
+    fn has_found_cluster(&self) -> bool {
+        self.knows_cluster() && self.readiness.is_ready()
+    }
+
     #[cfg(feature = "access")]
-    #[doc(hidden)]
-    pub fn drop_expelled_seats(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), Refused> {
+    fn drop_expelled_seats(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), Refused> {
         let desired = crate::seats::Desired::of(self.committee.committee());
         let mut staying = desired.named().to_vec();
         staying.retain(|id| node.expelled().iter().all(|expelled| expelled.id != *id));

@@ -1,5 +1,6 @@
 //! Collects the health problems and resource limits of all of a member's components, for `status` and metrics.
 
+use gossip_core::internal::ReadinessExt as _;
 use gossip_core::{Instant, Node, Peer};
 
 use super::Services;

@@ -1,5 +1,6 @@
 //! Connects the inbox of direct messages to the disk, so that messages are acknowledged only once they are persisted.
 
+use gossip_core::internal::NodeDirectExt as _;
 use gossip_core::reserved::port;
 use gossip_core::{Instant, Node, Peer};
 

@@ -13,7 +13,7 @@ use gossip_core::kv::{Content, Scope, StoredKey};
 use gossip_core::reserved::agreed::GROWTH;
 use gossip_core::{Instant, Node, Peer};
 
-use crate::internal::{is_internal_agreed, is_internal_key};
+use crate::internal_keys::{is_internal_agreed, is_internal_key};
 use crate::profile::Profile;
 use crate::seats::Growth;
 use crate::services::Services;

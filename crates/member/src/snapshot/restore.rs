@@ -11,7 +11,7 @@ use gossip_core::reserved::agreed::GROWTH;
 use gossip_core::{Instant, Node, NodeId, Peer};
 
 use super::{SavedCommittee, SharedKey, SharedValue};
-use crate::internal::is_permit;
+use crate::internal_keys::is_permit;
 use crate::lifecycle::Phase;
 use crate::seats::{Desired, find};
 use crate::services::Services;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use gossip_core::wire::membership::{Claim, Record, Section, Suspicion};
-use gossip_core::wire::{ClusterKey, Item as _, NoSpace, Writer, tag};
+use gossip_core::internal::wire::membership::{Claim, Record, Section, Suspicion};
+use gossip_core::internal::wire::{ClusterKey, Item as _, NoSpace, Writer, tag};
 use gossip_core::{Identity, Lane};
 
 use super::World;
@@ -81,7 +81,7 @@ fn forged(
 #[cfg(test)]
 mod tests {
     use gossip_core::NodeId;
-    use gossip_core::wire::{self, Packet};
+    use gossip_core::internal::wire::{self, Packet};
 
     use super::*;
 

@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 
 use gossip_core::NodeId;
 use gossip_core::broadcast::MessageId;
-use gossip_core::wire::broadcast::{Body, Message, Section as BroadcastSection, ShortId};
-use gossip_core::wire::bulk::Section as BulkSection;
-use gossip_core::wire::{ClusterKey, Packet, Section, section_sizes, streamed, tag};
+use gossip_core::internal::wire::broadcast::{Body, Message, Section as BroadcastSection, ShortId};
+use gossip_core::internal::wire::bulk::Section as BulkSection;
+use gossip_core::internal::wire::{ClusterKey, Packet, Section, section_sizes, streamed, tag};
 
 /// Tags of broadcast, reserved ones included, and of the exchange of parts.
 const BROADCAST: RangeInclusive<u8> = 16..=31;
@@ -122,9 +122,9 @@ fn payload_len<O>(message: &Message<'_, O>) -> usize {
 #[cfg(test)]
 mod tests {
     use gossip_core::Identity;
-    use gossip_core::wire::broadcast::Class;
-    use gossip_core::wire::membership::{Probe, Section as MembershipSection};
-    use gossip_core::wire::{Item as _, Writer};
+    use gossip_core::internal::wire::broadcast::Class;
+    use gossip_core::internal::wire::membership::{Probe, Section as MembershipSection};
+    use gossip_core::internal::wire::{Item as _, Writer};
 
     use super::*;
 

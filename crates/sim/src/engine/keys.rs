@@ -2,7 +2,7 @@
 
 use aes_gcm_siv::Aes256GcmSiv;
 use aes_gcm_siv::aead::{AeadInOut as _, KeyInit as _};
-use gossip_core::wire::{ClusterKey, FLAG_ADDRESSED, FLAG_FULL, FLAG_SEALED};
+use gossip_core::internal::wire::{ClusterKey, FLAG_ADDRESSED, FLAG_FULL, FLAG_SEALED};
 use gossip_core::{Identity, Keyring, Lane};
 
 /// Lines of a keyring: numbers of keys, and 0 for `unsealed`.

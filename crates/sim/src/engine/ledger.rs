@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 
 use gossip_core::broadcast::{Message, MessageId};
+use gossip_core::internal::wire::ClusterKey;
+use gossip_core::internal::wire::broadcast::ShortId;
 use gossip_core::kv::{Content, Entry, Scope, Typed, Version};
-use gossip_core::wire::ClusterKey;
-use gossip_core::wire::broadcast::ShortId;
 use gossip_core::{Identity, Instant};
 
 use super::inspect::Name;

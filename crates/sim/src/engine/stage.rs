@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use gossip_core::broadcast::MessageId;
-use gossip_core::wire::ClusterKey;
+use gossip_core::internal::wire::ClusterKey;
 use gossip_core::{Instant, Lane, NodeId};
 
 use super::flood::Flood;

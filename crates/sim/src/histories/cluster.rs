@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::NodeJournalExt as _;
 use gossip_core::{Config, Identity, Instant, Node, NodeId};
 
 use crate::random::{Random, Stream};

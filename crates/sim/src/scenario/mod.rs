@@ -87,9 +87,8 @@ impl Scenario {
 
     /// Returns the scenario with nodes that lack these safeguards.
     #[cfg(feature = "ablation")]
-    #[doc(hidden)]
     #[must_use]
-    pub fn without(&self, safeguards: &'static [gossip_core::config::Safeguard]) -> Self {
+    pub fn without(&self, safeguards: &'static [gossip_core::internal::Safeguard]) -> Self {
         let mut ablated = self.clone();
         ablated.spec.config.without = safeguards;
         ablated

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gossip_core::wire::direct::PORTS;
+use gossip_core::internal::wire::direct::PORTS;
 use gossip_core::{Config, Instant, Layer as _, Node};
 use gossip_member::{File, Member, Output, Profile, Services, Settings, Stored, Write};
 

@@ -4,7 +4,7 @@
 //! links, alarms and recorded events. A test starts members, and implements [`Application`] to act on their outputs.
 //!
 //! ```
-//! use gossip_sim::world::{Application, World};
+//! use gossip_sim::internal::world::{Application, World};
 //! use std::time::Duration;
 //!
 //! let mut world = World::new(1);

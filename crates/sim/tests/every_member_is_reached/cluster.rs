@@ -7,8 +7,8 @@ use gossip_core::config::TransportConfig;
 use gossip_core::{
     Event, Identity, Instant, KeyPair, Keyring, MemberChange, Node, NodeId, Roster, Route, Stats, Status,
 };
+use gossip_sim::internal::world::{Application, WholeMember, World};
 use gossip_sim::lab::{Filter, Nat, NatKind};
-use gossip_sim::world::{Application, WholeMember, World};
 
 use crate::size;
 

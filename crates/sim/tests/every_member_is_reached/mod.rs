@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use cluster::{CLOUD, Cluster, FIREWALL, FRIENDLY, Keys, PORT, STRICT, TCP_ONLY, behind, kinds, secs};
 use gossip_core::config::TransportConfig;
+use gossip_sim::internal::world::Application;
 use gossip_sim::lab::Filter;
-use gossip_sim::world::Application;
 
 use crate::seeds::seeds;
 use crate::size;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use gossip_sim::internal::world::{Application, World};
 use gossip_sim::lab::Filter;
-use gossip_sim::world::{Application, World};
 
 use super::cluster::{CLOUD, Cluster, FIREWALL, FRIENDLY, Keys, STRICT, TCP_ONLY, secs};
 use crate::size;

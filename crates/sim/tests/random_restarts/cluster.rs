@@ -7,7 +7,7 @@ use std::time::Duration;
 use gossip_core::config::TransportConfig;
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Identity, KeyPair, Keyring, Node, Roster, Status};
-use gossip_sim::world::{Application, WholeMember, World};
+use gossip_sim::internal::world::{Application, WholeMember, World};
 
 /// The contact of all other members. It has no contact itself.
 pub(super) const SEED_NODE: usize = 0;

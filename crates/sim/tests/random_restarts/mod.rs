@@ -11,7 +11,7 @@ mod cluster;
 
 use std::time::Duration;
 
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 
 use self::cluster::{Cluster, SEED_NODE, pick};
 use crate::size;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gossip_core::{Event, Instant, Node};
 use gossip_member::{Output, Stored};
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 use gossip_tasks::{Extras, Needs, News, Score, Skill, State, Task, TaskId, Tasks, Verdict};
 
 pub(super) const MS: Duration = Duration::from_millis(1);

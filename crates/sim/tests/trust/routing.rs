@@ -2,7 +2,7 @@
 
 use gossip_core::kv::Scope;
 use gossip_core::reserved::key::WORK;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Needs, Task, Verdict, Why};
 
 use super::cluster::{Cluster, MS, S, needs, only, skills};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_core::kv::{Scope, WriteOptions};
 use gossip_core::reserved::key::OPINIONS;
-use gossip_sim::world::Application;
+use gossip_sim::internal::world::Application;
 use gossip_tasks::{Needs, RateError, Score, Verdict};
 
 use super::cluster::{Cluster, MS, S, only};

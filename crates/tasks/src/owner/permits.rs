@@ -38,7 +38,6 @@ impl Tasks {
     }
 
     /// Fails a task that is waiting for its permit, without starting it.
-    #[doc(hidden)]
     pub fn refuse_start<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, reason: &str) {
         self.run_command(node, now, |tasks| {
             if tasks.owner.starts.is_awaited(id) && tasks.is_waiting_here(id) {

@@ -211,19 +211,16 @@ impl Tasks {
     }
 
     /// Returns the hash of a task's skill and idempotency key, if that key applies cluster-wide.
-    #[doc(hidden)]
     pub fn cluster_key(&self, id: TaskId) -> Option<u128> {
         self.store.get(id).and_then(|record| cluster_key(&record.task, &record.extras))
     }
 
     /// Like [`Tasks::cluster_key`], but also hashes the task's needs. The two differ even if there are no needs.
-    #[doc(hidden)]
     pub fn cluster_key_with_needs(&self, id: TaskId) -> Option<u128> {
         self.get_or_receipt(id).and_then(|record| cluster_key_with_needs(&record.task, &record.extras))
     }
 
     /// Whether a task has [needs](crate::Needs).
-    #[doc(hidden)]
     pub fn has_needs(&self, id: TaskId) -> bool {
         self.store.get(id).is_some_and(|record| record.extras.needs().is_some())
     }

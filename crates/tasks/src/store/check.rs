@@ -7,7 +7,6 @@ use crate::tasks::Tasks;
 
 impl Tasks {
     /// Whether all indexes and sums agree with the records. It copies all of them, so it is for tests and fuzzing.
-    #[doc(hidden)]
     pub fn indexes_agree(&self) -> bool {
         let kept = &self.store;
         let built = kept.rebuild();

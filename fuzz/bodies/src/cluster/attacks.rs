@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use gossip_core::wire::membership::{Claim, Record};
-use gossip_core::wire::{Writer, tag};
+use gossip_core::internal::wire::membership::{Claim, Record};
+use gossip_core::internal::wire::{Writer, tag};
 use gossip_core::{Identity, Lane};
 
 use super::Reached;

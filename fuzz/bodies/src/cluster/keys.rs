@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use aes_gcm_siv::Aes256GcmSiv;
 use aes_gcm_siv::aead::{AeadInOut as _, KeyInit as _};
-use gossip_core::wire::{ClusterKey, FLAG_ADDRESSED};
+use gossip_core::internal::wire::{ClusterKey, FLAG_ADDRESSED};
 use gossip_core::{Identity, KeyPair, Keyring, Lane};
 use hkdf::Hkdf;
 use sha2::{Digest as _, Sha256};

@@ -2,8 +2,9 @@
 
 use allocation_counter::opt_out;
 use gossip_core::broadcast::MessageId;
+use gossip_core::internal::{ContactsExt as _, Heard, NodeAccessExt as _, NodeJournalExt as _, ReadinessExt as _};
 use gossip_core::kv::Version;
-use gossip_core::lifecycle::{Contacts, Heard, Readiness};
+use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::{Config, DEFAULT_RELAY_LIMIT, Event, Identity, Instant, Lane, Node, SnapshotPieces, SnapshotSum};
 
 use super::security::Credentials;

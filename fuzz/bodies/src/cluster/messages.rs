@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use gossip_core::Bytes;
 use gossip_core::broadcast::{Class, SendOptions, Survey};
-use gossip_core::unread::Arrears;
+use gossip_core::internal::unread::Arrears;
+use gossip_core::internal::{BroadcastsMutExt as _, NodeDirectExt as _};
 
 use super::network::Cluster;
 use crate::input::Input;

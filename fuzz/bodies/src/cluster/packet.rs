@@ -1,7 +1,7 @@
 //! Splits a packet into its sections and assembles it again, with a valid checksum or encryption.
 
 use gossip_collections::varint;
-use gossip_core::wire::{FLAG_ADDRESSED, FLAG_FRAMES, FLAG_FULL, FLAG_SEALED, VERSION, tag};
+use gossip_core::internal::wire::{FLAG_ADDRESSED, FLAG_FRAMES, FLAG_FULL, FLAG_SEALED, VERSION, tag};
 use gossip_core::{Identity, Lane};
 
 use super::keys::{ACCESS_BYTE, HASHES, Seal};

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::aggregate::Contribution;
+use gossip_core::internal::NodeKeysExt as _;
 use gossip_core::kv::{Blob, Content, Expect, KvError, KvMut, Quorum, Scope, Version, VersionAllocator, WriteOptions};
 
 use super::messages::burst;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use gossip_committee::Faults;
 use gossip_committee::registry::{Command, Condition, Kind, Name};
 use gossip_core::Instant;
+use gossip_core::internal::NodeJournalExt as _;
 use gossip_core::kv::{Scope, WriteOptions};
 use gossip_member::snapshot::Snapshot;
 use gossip_member::{Member, Stored};

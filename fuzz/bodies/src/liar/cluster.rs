@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use gossip_core::wire::membership::{Claim, Record};
+use gossip_core::internal::wire::membership::{Claim, Record};
 use gossip_core::{Config, Event, Identity, Instant, Lane, MemberChange, MemberEvent, Node, NodeId, Roster};
 
 use super::forge::{self, ADMITS, id};

@@ -6,8 +6,8 @@ use aes_gcm_siv::Aes256GcmSiv;
 use aes_gcm_siv::aead::{AeadInOut as _, KeyInit as _};
 use ed25519_dalek::{Signer as _, SigningKey};
 use gossip_collections::varint;
-use gossip_core::wire::membership::{Claim, Record};
-use gossip_core::wire::{ClusterKey, FLAG_ADDRESSED, FLAG_SEALED, Signature, Writer};
+use gossip_core::internal::wire::membership::{Claim, Record};
+use gossip_core::internal::wire::{ClusterKey, FLAG_ADDRESSED, FLAG_SEALED, Signature, Writer};
 use gossip_core::{Identity, KeyPair, Keyring, NodeId};
 
 /// The key of the keyring.

@@ -1,9 +1,9 @@
 //! Generates the Byzantine member's packets from the fuzzer's input.
 
-use gossip_core::wire::direct::Message;
-use gossip_core::wire::membership::{Claim, Notice, Profile, Record, Suspicion};
-use gossip_core::wire::relay::{Carried, Path, Piece};
-use gossip_core::wire::{ClusterKey, Item as _, NoSpace, Signature, Signatures, Writer, tag};
+use gossip_core::internal::wire::direct::Message;
+use gossip_core::internal::wire::membership::{Claim, Notice, Profile, Record, Suspicion};
+use gossip_core::internal::wire::relay::{Carried, Path, Piece};
+use gossip_core::internal::wire::{ClusterKey, Item as _, NoSpace, Signature, Signatures, Writer, tag};
 use gossip_core::{Identity, Lane};
 
 use super::cluster::{ADDRESSES, Cluster, HONEST, LIAR, LIE};

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::wire::tag;
 use gossip_core::kv::{Scope, WriteOptions};
 use gossip_core::reserved::key::COMMITTEE;
-use gossip_core::wire::tag;
 
 use super::Run;
 use crate::apart;

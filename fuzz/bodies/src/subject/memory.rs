@@ -4,6 +4,7 @@
 //! times the size of an item, because a container that doubles briefly has both its old and its new allocation.
 
 use gossip_core::Node;
+use gossip_core::internal::{NodeExt as _, NodeKeysExt as _};
 
 /// Memory of an idle node, and of the tables whose sizes it does not report.
 const BASE: usize = 64 << 10;

@@ -5,10 +5,11 @@ mod memory;
 
 use std::hash::{DefaultHasher, Hasher as _};
 
-use gossip_core::event_queue::Kind;
+use gossip_core::internal::NodeExt as _;
+use gossip_core::internal::event_queue::Kind;
+use gossip_core::internal::wire::kv::inquiry::Inquiry;
+use gossip_core::internal::wire::{ClusterKey, Packet, Section, section_sizes, tag};
 use gossip_core::kv::{KvError, KvMut};
-use gossip_core::wire::kv::inquiry::Inquiry;
-use gossip_core::wire::{ClusterKey, Packet, Section, section_sizes, tag};
 use gossip_core::{Config, Event, Identity, Instant, Lane, Node, NodeId, PacketError, Transmit};
 
 use self::memory::Memory;

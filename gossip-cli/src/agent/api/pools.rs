@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gossip_api::current::{self as api, OpenPool, Pool, PoolOrder, PoolRun, PoolStop, UpdatePool};
 use gossip_core::kv::KvError;
-use gossip_mesh::tasks::Order;
+use gossip_mesh::internal::tasks::Order;
 use gossip_tasks::{PoolError, PoolState, PoolWorker, Ticket};
 
 use super::error::{ApiError, of_key};

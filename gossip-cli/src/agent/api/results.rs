@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use gossip_api::current::{ResultEnded, ResultEvent, ResultPart, ResultRefused, ResultStream};
 use gossip_api::current::{UpdateResults, WatchResults};
-use gossip_mesh::tasks::{Queue, View};
+use gossip_mesh::internal::tasks::{MeshTasksExt as _, Queue, View};
 use gossip_mesh::{Bytes, Mesh};
 use gossip_tasks::{Record, TaskId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};

@@ -1,7 +1,8 @@
 //! Handlers through which a local worker accepts a task and reports its progress and result.
 
 use gossip_api::current::{Accepted, AddPart, EndTask, EndTasks, Ended, Ends, Progress, ReportProgress, Streamed};
-use gossip_mesh::tasks::{Retry, Run, RunError};
+use gossip_mesh::internal::tasks::{Run, RunError};
+use gossip_mesh::tasks::Retry;
 use hyper::StatusCode;
 
 use super::error::ApiError;

@@ -12,8 +12,8 @@ use gossip_handle::Handle;
 use gossip_mesh::Mesh;
 use gossip_mesh::committee::Committee;
 use gossip_mesh::inbox::Inbox;
-use gossip_mesh::keys::ChangeLog;
-use gossip_mesh::tasks::Queue;
+use gossip_mesh::internal::tasks::{MeshTasksExt as _, Queue};
+use gossip_mesh::internal::{ChangeLog, MeshKeysExt as _};
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::committee::queues::Queues;

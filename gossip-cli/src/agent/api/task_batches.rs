@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use gossip_api::current::{BatchEvent, SubmitTasks, TaskAccepted, TaskEnded, TaskPart, TaskRefused};
 use gossip_mesh::Bytes;
-use gossip_mesh::tasks::{Batch, Queue, Submission, Update, View};
+use gossip_mesh::internal::tasks::{Batch, Queue, SubmissionExt as _, Update, View};
+use gossip_mesh::tasks::Submission;
 use gossip_tasks::{Copies, Record, TaskId};
 
 use super::error::ApiError;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use gossip_api::current as api;
+use gossip_mesh::internal::tasks::SubmissionExt as _;
 use gossip_mesh::tasks::Submission;
 use gossip_tasks::{Outcome, Record, TaskId};
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 use crate::{supervisor, task};
 use gossip_api::current::EventKind;
 use gossip_mesh::Mesh;
+use gossip_mesh::internal::MeshExt as _;
 use tokio::sync::watch;
 use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
 

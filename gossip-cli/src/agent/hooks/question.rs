@@ -36,7 +36,7 @@ impl QueryRule {
             return Err(Failure::input(format!("{flag} {text:?}: the name or the command is missing"))
                 .hint("use NAME=CMD, such as uptime=uptime"));
         }
-        gossip_mesh::queries::check_name(name).map_err(|error| failure(error).prefixed(&format!("{flag}: ")))?;
+        gossip_mesh::internal::check_name(name).map_err(|error| failure(error).prefixed(&format!("{flag}: ")))?;
         Ok(Self { name: name.to_string(), command: command.to_string() })
     }
 }

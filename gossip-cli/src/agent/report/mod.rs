@@ -9,8 +9,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use gossip_api::current::{Counters, Report, millis};
 use gossip_core::Status;
+use gossip_core::internal::NodeExt as _;
 use gossip_mesh::Mesh;
 use gossip_mesh::health::{Kind, Problem};
+use gossip_mesh::internal::CommitteeExt as _;
+use gossip_mesh::internal::tasks::MeshTasksExt as _;
 use history::{History, Sample};
 use problems::{Severity, Sighting};
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use gossip_core::NodeId;
 use gossip_mesh::Invite;
-use gossip_mesh::secrets::read_secret;
+use gossip_mesh::internal::read_secret;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use tokio::time::{Instant, sleep};

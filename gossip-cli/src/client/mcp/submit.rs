@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_api::current::{self as api, ShowTask, Task};
+use gossip_mesh::internal::tasks::SubmissionExt as _;
 use gossip_mesh::tasks::Submission;
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};

@@ -5,6 +5,7 @@ use std::io::{IsTerminal as _, stdout};
 use std::time::Duration;
 
 use gossip_api::current::{SubmitTask, Task, TaskState, millis};
+use gossip_mesh::internal::tasks::SubmissionExt as _;
 use gossip_mesh::tasks::Submission;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 

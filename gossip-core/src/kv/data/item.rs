@@ -9,6 +9,7 @@ use core::ops::Deref;
 
 use bytes::Bytes;
 use gossip_collections::SmallVec;
+use gossip_crdt::internal::RetireExt as _;
 use gossip_crdt::{Codec as _, Dot, Stamp};
 
 use super::content::{Blob, MIN_ZERO_COPY_LEN, winner};

@@ -18,7 +18,8 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_crdt::{Codec as _, DeletedCount};
+use gossip_crdt::Codec as _;
+use gossip_crdt::internal::DeletedCount;
 
 use crate::identity::{Identity, NodeId};
 use crate::kv::retire::HORIZON;

@@ -15,6 +15,7 @@
 
 use alloc::vec::Vec;
 
+use gossip_crdt::internal::KeyedExt as _;
 use gossip_crdt::{Codec, Context, Dot, Reader};
 
 use super::put_item;

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 pub(crate) use above::Above;
 pub(crate) use disk::Disk;
-use gossip_core::wire::direct::PORTS;
+use gossip_core::internal::wire::direct::PORTS;
 use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId};
 use gossip_member::{File, Member, Output};
 use lifecycle::StopPlan;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossip_core::access::{AccessStatus, Invite, InviteId, Refusal};
 use gossip_core::{Instant, Node, NodeId};
 use gossip_member::{AccessSettings, ClusterKeys, KeyMismatch, Output, Stored};
-use gossip_sim::world::{Application, World};
+use gossip_sim::internal::world::{Application, World};
 
 pub(super) type Key = [u8; 32];
 

@@ -9,6 +9,7 @@ use gossip_committee::registry::{Kind, Lock, Name};
 use gossip_core::Members;
 use gossip_mesh::committee::{Claim, Held};
 use gossip_mesh::committee::{Committee, TIME_TO_STOP};
+use gossip_mesh::internal::CommitteeExt as _;
 use hyper::body::Bytes;
 use tokio::time::Instant;
 

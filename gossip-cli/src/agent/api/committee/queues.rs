@@ -9,6 +9,7 @@ use gossip_committee::registry::{ClaimId, Kind, Lock, Name};
 use gossip_core::{Members, NodeId};
 use gossip_mesh::committee::Claim;
 use gossip_mesh::committee::Committee;
+use gossip_mesh::internal::CommitteeExt as _;
 use hyper::body::Bytes;
 
 use crate::agent::api::lists::with_rows;

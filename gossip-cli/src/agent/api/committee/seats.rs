@@ -6,6 +6,7 @@ use gossip_api::current::{self as api, CommitteeMember, Liar, SetCommittee};
 use gossip_committee::{Faults, MAX_SEATS, Proof};
 use gossip_core::NodeId;
 use gossip_mesh::committee::Growth;
+use gossip_mesh::internal::CommitteeExt as _;
 
 use crate::agent::api::error::ApiError;
 use crate::agent::api::names::{member_named, name_of};

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use gossip_api::current::{Ballot, Choice, Decision, Decisions, ListDecisions, Propose, Proposed, Vote, Voted};
 use gossip_committee::registry::{Command, Outcome, Poll, Registry, Reply};
+use gossip_mesh::internal::CommitteeExt as _;
 use tokio::time::Instant;
 
 use super::freshness;

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use gossip_mesh::Mesh;
-use gossip_mesh::health::{Gauge, Limit};
+use gossip_mesh::health::Limit;
+use gossip_mesh::internal::{Gauge, MeshExt as _};
 use hyper::StatusCode;
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::Notify;

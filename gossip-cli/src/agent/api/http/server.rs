@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gossip_mesh::internal::MeshExt as _;
 use hyper::StatusCode;
 use hyper::header::{HeaderName, HeaderValue, IF_NONE_MATCH, WWW_AUTHENTICATE};
 use hyper::server::conn::http1;

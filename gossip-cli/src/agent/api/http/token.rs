@@ -36,7 +36,7 @@ impl Token {
             )
             .hint(format!("specify the name of a file, not the token; {CREATE}")));
         }
-        let text = gossip_mesh::secrets::read_secret(path, "token", CREATE).map_err(failure)?;
+        let text = gossip_mesh::internal::read_secret(path, "token", CREATE).map_err(failure)?;
         let token = text.trim();
         if token.len() < SHORTEST || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             let must = format!("must be one word of at least {SHORTEST} ASCII characters");

@@ -6,6 +6,7 @@ use gossip_api::current::{
 use gossip_api::current::{Quantile, Summary, TopNumber, TopText, millis};
 use gossip_core::aggregate::{Aggregate, AggregateError, Contribution, Quality, Values};
 use gossip_core::{Member, Members};
+use gossip_mesh::internal::MeshExt as _;
 use hyper::StatusCode;
 use std::net::SocketAddr;
 

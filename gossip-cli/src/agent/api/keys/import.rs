@@ -7,7 +7,9 @@ use std::time::Duration;
 use gossip_api::current::{ImportKeys, ImportOutcome, Imported, THIS_RUN_MS};
 use gossip_core::kv::{KvError, KvMut, Scope, StoredKey, Version, WriteOptions};
 use gossip_core::{Instant, Node};
-use gossip_mesh::keys::{Written, is_hidden};
+use gossip_member::is_internal_key;
+use gossip_mesh::internal::MeshKeysExt as _;
+use gossip_mesh::keys::Written;
 
 use super::terms::read_lifetime;
 use crate::agent::api::error::{ApiError, of_key};
@@ -93,7 +95,7 @@ fn sort(
         let (key, len, values) = (key.to_string(), value.len(), value.into_changes());
         let expires_at = deadlines.get(&shown).copied();
         let why = match scope {
-            _ if is_hidden(scope, key.as_bytes()) => {
+            _ if is_internal_key(scope, key.as_bytes()) => {
                 Some(format!("{shown:?} is an internal key, which is managed automatically"))
             }
             Scope::Own(owner) if owner != state.me && state.handle.inspect(|node, _| knows(node, scope)) => {
@@ -169,7 +171,8 @@ fn check(state: &State, entries: &[Entry], mut new: usize) -> Result<usize, ApiE
         let least = node.kv().len() + new.max(node.kv().deleted_counters());
         match entries.first() {
             Some(first) if new > 0 && least > max => {
-                Err(of_key(&first.shown, KvError::Full { max }).hint(gossip_member::advice_on_full_store(node)))
+                Err(of_key(&first.shown, KvError::Full { max })
+                    .hint(gossip_member::internal::advice_on_full_store(node)))
             }
             _ => Ok(new),
         }

@@ -42,7 +42,7 @@ pub(crate) async fn set(state: &State, request: SetKey) -> Result<Written, ApiEr
     let wait = Wait::read(wait.as_deref(), timeout_ms)?;
     let terms = Terms::read(expires_ms, if_absent, if_version, wait.quorum)?;
     let (scope, key) = keyname::parse(&text, own, state.me)?;
-    gossip_mesh::keys::check_not_overwritten(scope, key.as_bytes())?;
+    gossip_mesh::internal::check_not_overwritten(scope, key.as_bytes())?;
     let set = |node: &mut Node<SocketAddr>, now, value: &[u8], options: &WriteOptions| {
         node.kv_mut(now).set_with(scope, key.as_bytes(), value, options).map_err(|error| of_key(&text, error))
     };

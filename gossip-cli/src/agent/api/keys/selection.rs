@@ -51,7 +51,7 @@ impl Selection {
     /// Whether a key is selected.
     pub(crate) fn holds(&self, scope: Scope, key: &[u8], members: &Members<'_, SocketAddr>, shown: &mut Shown) -> bool {
         match self.scope() {
-            _ if gossip_mesh::keys::is_hidden(scope, key) => false,
+            _ if gossip_member::is_internal_key(scope, key) => false,
             Some(only) => scope == only && key.starts_with(self.prefix.as_bytes()),
             None if self.prefix.is_empty() => true,
             None => scope != Scope::Shared && shown.key(scope, key, members).starts_with(&self.prefix),

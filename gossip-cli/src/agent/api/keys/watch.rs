@@ -6,7 +6,7 @@ use std::sync::Arc;
 use gossip_api::current::{KeyChange, WatchKeys, WatchLine};
 use gossip_core::kv::Scope;
 use gossip_handle::Handle;
-use gossip_mesh::keys::ChangeLog;
+use gossip_mesh::internal::ChangeLog;
 use hyper::body::Bytes;
 
 use super::selection::{PAGE_BYTES, Pages, Selection};

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::net::SocketAddr;
 
 use gossip_api::current::{self as api, ListMembers, MarkedLeft, MemberCounts, Person, Verdict, Why, millis};
+use gossip_core::internal::NodeExt as _;
 use gossip_core::{CommandError, Instant, Members, NodeId, Route, Status};
 use gossip_member::Placement;
 

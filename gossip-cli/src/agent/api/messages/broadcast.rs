@@ -6,6 +6,7 @@ use gossip_api::current::{self as api, Cancelled, Coverage, Publish, PublishMany
 use gossip_core::broadcast::{BroadcastError, Class, MessageId, SendOptions};
 use gossip_core::reserved;
 use gossip_mesh::Bytes;
+use gossip_mesh::internal::MeshMessagesExt as _;
 use tokio::time::Instant;
 
 use crate::agent::api::error::{ApiError, of_cancel, of_message, of_survey};

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use gossip_mesh::Bytes;
-use gossip_mesh::messages::StoredMessage;
+use gossip_mesh::internal::StoredMessage;
 
 use crate::agent::api::parts::prefix;
 use crate::agent::feed::Item;

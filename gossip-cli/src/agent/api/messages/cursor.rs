@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use gossip_core::Instant;
 use gossip_core::broadcast::MessageId;
-use gossip_handle::EventFilter;
-use gossip_mesh::messages::StoredMessage;
+use gossip_handle::internal::EventFilter;
+use gossip_mesh::internal::{MeshEventsExt as _, StoredMessage};
 
 use crate::agent::api::error::ApiError;
 use crate::agent::api::state::State;

@@ -7,8 +7,10 @@ use gossip_api::current::{Delivered, Query, QueryCounts, QueryLine, SendMessage}
 use gossip_core::direct::Undelivered;
 use gossip_core::{CommandError, NodeId};
 use gossip_handle::{Handle, SendFailure};
+use gossip_member::query::{Counts, News, Reply};
 use gossip_mesh::inbox;
-use gossip_mesh::queries::{self, Counts, News, Replies, Reply};
+use gossip_mesh::internal::RepliesExt as _;
+use gossip_mesh::queries::{self, Replies};
 use hyper::StatusCode;
 
 use crate::agent::api::error::ApiError;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use gossip_api::current::{Invite, Keyring, KeyringLine as Line};
+use gossip_core::internal::NodeExt as _;
 use gossip_core::{Members, NodeId};
 
 use crate::agent::api::error::ApiError;

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use gossip_core::internal::NodeExt as _;
 use gossip_core::{Instant, Status};
 use gossip_member::Output;
 use gossip_tasks::{Extras, News, Outcome, Skill, State, Task, TaskId};

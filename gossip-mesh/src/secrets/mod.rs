@@ -1,22 +1,20 @@
 //! Reads the files created by `gossip keygen`: the keyring of a cluster, and the key pair of a member.
 
-use std::fs::File;
-use std::io::Read as _;
+pub(crate) mod text;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_core::KeyId;
+use gossip_core::internal::NodeExt as _;
 pub use gossip_core::{KeyPair, Keyring, Roster};
 use gossip_member::ClusterKeys;
-use zeroize::Zeroizing;
 
+pub(crate) use self::text::{decode, key_names, read_secret};
 use crate::error::{Cause, Error, Result};
 use crate::mesh::{Mesh, Phase, Shared};
 use crate::transport::Address;
 
-/// Maximum length of a file with a secret, in bytes.
-const LONGEST: usize = 16 << 10;
 /// The beginning of each invite.
 const INVITE_PREFIX: &str = gossip_core::access::Invite::PREFIX;
 const INVITE_HINT: &str =
@@ -76,13 +74,6 @@ pub fn read_key_pair(path: &Path) -> Result<KeyPair> {
     KeyPair::parse(&text).map_err(|error| invalid("identity", path, &text, error))
 }
 
-/// The ids of a keyring's keys, the preferred one first, and `unsealed` for that line. They are no secret.
-#[doc(hidden)]
-pub fn key_names(keyring: &Keyring) -> String {
-    let name = |id: Option<KeyId>| id.map_or_else(|| "unsealed".into(), |id| id.to_string());
-    keyring.ids().map(name).collect::<Vec<String>>().join(", ")
-}
-
 fn invalid(name: &str, path: &Path, text: &str, error: impl std::fmt::Display) -> Error {
     let error = Error::invalid(format!("the {name} {} is invalid: {error}", path.display()));
     if is_invite(text) { error.hint(INVITE_HINT) } else { error }
@@ -90,48 +81,6 @@ fn invalid(name: &str, path: &Path, text: &str, error: impl std::fmt::Display) -
 
 fn is_invite(text: &str) -> bool {
     text.trim_start().starts_with(INVITE_PREFIX)
-}
-
-/// Tells a file name from a secret that was given in its place, such as a password or a key in Base64.
-fn is_file_name(path: &Path) -> bool {
-    let has_extension = path.extension().is_some_and(|extension| (1..=8).contains(&extension.len()));
-    has_extension || path.ancestors().any(|place| place != Path::new("/") && place.exists())
-}
-
-/// Reads a secret of up to 16 KiB, which is wiped when it is dropped. Errors call it `name`, and `hint` says how to get one.
-///
-/// # Errors
-/// As [`read_keyring`].
-#[doc(hidden)]
-pub fn read_secret(path: &Path, name: &str, hint: &str) -> Result<Zeroizing<String>> {
-    let shown = path.display();
-    let unreadable = |error| {
-        let shown = if is_file_name(path) { &shown.to_string() } else { "(not shown: it may be the secret itself)" };
-        Error::invalid(format!("cannot read the {name} file {shown}: {error}"))
-    };
-    let file = File::open(path).map_err(|error| unreadable(error).hint(hint))?;
-    #[cfg(unix)]
-    if std::os::unix::fs::MetadataExt::mode(&file.metadata().map_err(unreadable)?) & 0o007 != 0 {
-        return Err(Error::invalid(format!("every user of this machine can read the {name} {shown}")).hint(format!(
-            "`chmod o= {shown}` prevents that; if someone may already have read it, generate a new key"
-        )));
-    }
-    // One allocation: a shorter one would stay behind in memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(2 * LONGEST));
-    file.take(LONGEST as u64 + 1).read_to_end(&mut bytes).map_err(unreadable)?;
-    if bytes.len() > LONGEST {
-        let message = format!("the {name} {shown} is too large: a key file cannot be longer than {LONGEST} bytes");
-        return Err(Error::invalid(message).hint(hint));
-    }
-    decode(&bytes).map_err(|error| error.prefixed(&format!("the {name} {shown} is not text: ")))
-}
-
-/// Decodes a secret in UTF-8 or UTF-16, without its byte-order mark.
-pub(crate) fn decode(bytes: &[u8]) -> Result<Zeroizing<String>> {
-    let mut text = Zeroizing::new(String::new());
-    gossip_text::decode_into(bytes, &mut text)
-        .map_err(|error| Error::invalid(error.to_string()).hint("save it as UTF-8"))?;
-    Ok(text)
 }
 
 /// # Encryption keys
