@@ -51,14 +51,19 @@ fn apply(mut document: Table, settings: impl IntoIterator<Item = (String, Value)
 fn set(document: &mut Table, key: &str, value: &Value) -> Result<(), BadKey> {
     let mut alone = Table::new();
     put(&mut alone, key, value.clone());
-    if let Err(error) = alone.try_into::<Config>() {
-        return Err(BadKey {
-            key: key.to_owned(),
-            problem: format!("{value} is not a valid value: {}", error.message()),
-        });
-    }
+    alone
+        .try_into::<Config>()
+        .map_err(|error| BadKey { key: key.to_owned(), problem: describe(value, error.message()) })?;
     put(document, key, value.clone());
     Ok(())
+}
+
+/// Describes an invalid value. Serde's own messages already quote it, so only their expectation is kept.
+fn describe(value: &Value, message: &str) -> String {
+    match message.rsplit_once(", expected ") {
+        Some((_, expected)) if message.starts_with("invalid ") => format!("must be {expected}, not {value}"),
+        _ => format!("{value} is not a valid value: {message}"),
+    }
 }
 
 /// Lists the dotted paths of all fields of a configuration.
