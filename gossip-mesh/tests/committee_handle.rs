@@ -86,3 +86,23 @@ fn calls_fail_without_a_committee_and_after_the_member_has_stopped() {
         Ok(())
     });
 }
+
+/// The standalone committee of 0.1.8 stored only its log.
+#[test]
+fn a_directory_with_only_a_committee_log_keeps_its_agreed_keys() {
+    let folder = tempfile::tempdir().unwrap();
+    let log_only = tempfile::tempdir().unwrap();
+    Network::run(4, async |net| {
+        let a = net.member("a").data_dir(folder.path()).start().await?;
+        a.found_committee(["a"]).await?;
+        a.agreed().set("color", "blue").await?;
+        net.crash(&a).await;
+        for file in ["committee.log", "committee.mark"] {
+            std::fs::copy(folder.path().join(file), log_only.path().join(file))?;
+        }
+
+        let a = net.member("a").data_dir(log_only.path()).start().await?;
+        assert_eq!(a.agreed().get("color").await?.unwrap().value, "blue");
+        Ok(())
+    });
+}
