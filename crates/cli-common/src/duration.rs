@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_core::config::parse_micros;
+use gossip_core::internal::parse_micros;
 
 const FORMS: &str = "ms, s, m or h, such as 500ms or 5s; 1.5s, 1h30m and 7d are also valid";
 

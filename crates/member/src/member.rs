@@ -8,7 +8,7 @@ use std::fmt;
 #[cfg(feature = "committee")]
 use gossip_committee::registry::Client;
 use gossip_core::internal::wire::direct::PORTS;
-use gossip_core::internal::{BroadcastsMutExt as _, NodeDirectExt as _, ReadinessExt as _};
+use gossip_core::internal::{BroadcastsMutExt as _, NodeDirectExt as _, NodeExt as _, ReadinessExt as _};
 use gossip_core::lifecycle::{Contacts, Readiness};
 use gossip_core::reserved::{port, topic};
 use gossip_core::{Config, ConfigError, Identity, Instant, Layer as _, Node, NodeId, Peer, SnapshotError};

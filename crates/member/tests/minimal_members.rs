@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gossip_core::internal::NodeExt as _;
 use gossip_member::{Declared, Growth, Output};
 use gossip_sim::internal::world::{Application, World};
 use gossip_tasks::Task;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::NodeExt as _;
 use gossip_core::reserved::topic;
 use gossip_core::{Instant, Node, NodeId};
 use gossip_member::Output;

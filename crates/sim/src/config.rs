@@ -3,7 +3,7 @@
 use std::fmt;
 
 use gossip_core::Config;
-use gossip_member::overlay::{self, BadKey};
+use gossip_member::internal::overlay::{self, BadKey};
 use toml::Table;
 
 /// A configuration key that could not be set to the given value.

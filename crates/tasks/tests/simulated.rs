@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, MS, S, skill};
 use crate::seeds::seeds;
 use crate::sized;
-use gossip_core::internal::NodeDirectExt as _;
+use gossip_core::internal::{NodeDirectExt as _, NodeExt as _};
 use gossip_sim::internal::world::Application;
 use gossip_tasks::{News, Outcome, State, Task};
 

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use gossip_core::internal::NodeExt as _;
 use gossip_core::kv::{Scope, WriteOptions};
 use gossip_core::reserved::{key, port, topic};
 use gossip_member::query::Workload;

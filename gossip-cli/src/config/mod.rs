@@ -12,7 +12,7 @@ use std::path::Path;
 
 use gossip_core::Config;
 use gossip_core::config::TransportConfig;
-use gossip_member::overlay;
+use gossip_member::internal::overlay;
 use serde::Serialize;
 use toml::Table;
 

@@ -12,7 +12,7 @@ mod serde_duration;
 #[cfg(feature = "serde")]
 mod setting;
 #[cfg(feature = "serde")]
-mod units;
+pub(crate) mod units;
 
 use crate::lane::Lane;
 use alloc::string::String;
@@ -25,7 +25,7 @@ pub use direct::DirectConfig;
 pub use kv::KvConfig;
 pub use membership::{MembershipConfig, SuspicionConfig};
 #[cfg(feature = "serde")]
-pub use units::{parse_duration, parse_micros, parse_rate, parse_size};
+pub use units::{parse_duration, parse_rate, parse_size};
 
 /// Maximum length of the cluster label in bytes.
 pub const MAX_CLUSTER_LABEL: usize = 64;

@@ -27,6 +27,8 @@ pub use self::node::NodeHandOverExt;
 pub use self::node::{MembersExt, NodeExt};
 #[cfg(feature = "ablation")]
 pub use crate::config::ablation::Safeguard;
+#[cfg(feature = "serde")]
+pub use crate::config::units::parse_micros;
 #[cfg(feature = "kv")]
 pub use crate::kv::repair::{catch_up::CatchUp, completeness::RENEWAL_MARGIN};
 #[cfg(feature = "kv")]

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use crate::error::CommandError;
 use crate::event_queue::{Limits, Loss};
 use crate::identity::NodeId;
 use crate::peer::Peer;
@@ -22,6 +23,12 @@ pub trait NodeExt<P: Peer> {
     /// also merges them if the response comes from a member that this node remembers, or is encrypted with this node's
     /// keyring.
     fn rejoin(&mut self, now: Instant, contact: &P);
+
+    /// Replaces the JSON object with the name and the tags. The application's metadata is unchanged.
+    ///
+    /// # Errors
+    /// See [`Node::set_metadata`](crate::Node::set_metadata). The limit in the error is the space that remains for `object`.
+    fn set_profile(&mut self, now: Instant, object: &[u8]) -> Result<(), CommandError>;
 
     /// Returns the number of members that count towards a majority.
     fn counted_members(&self) -> usize;

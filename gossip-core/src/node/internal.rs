@@ -3,10 +3,11 @@
 use core::time::Duration;
 
 use super::Node;
+use crate::error::CommandError;
 use crate::event_queue::{Limits, Loss};
 use crate::identity::NodeId;
 use crate::internal::NodeExt;
-use crate::membership::{ME, Merge};
+use crate::membership::{ME, Merge, name};
 use crate::peer::Peer;
 use crate::time::Instant;
 
@@ -18,6 +19,13 @@ impl<P: Peer> NodeExt<P> for Node<P> {
     fn rejoin(&mut self, now: Instant, contact: &P) {
         let merge = if self.membership.address_book.has_keyring { Merge::Always } else { Merge::IfKnown };
         self.membership.send_single_join(&mut self.shared.cx(now), contact, merge);
+    }
+
+    fn set_profile(&mut self, now: Instant, object: &[u8]) -> Result<(), CommandError> {
+        let metadata = name::join(object, self.own_metadata().1);
+        self.publish_metadata(now, &metadata, object.len())?;
+        self.profile_len = object.len();
+        Ok(())
     }
 
     fn counted_members(&self) -> usize {

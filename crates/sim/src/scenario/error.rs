@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-pub(super) use gossip_member::overlay::suggestion;
+pub(super) use gossip_member::internal::overlay::suggestion;
 
 /// A mistake in a scenario, and its location. It is always a usage error: nothing has run.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -328,8 +328,8 @@ fn written_bytes(load: &Kv) -> f64 {
 
 /// Whether a limit of the configuration is so low that nodes may refuse, wait or send more. Then only data is judged.
 fn is_limited(config: &Config) -> bool {
-    let all = gossip_member::overlay::values(config);
-    let usual = gossip_member::overlay::values(&Config::lan());
+    let all = gossip_member::internal::overlay::values(config);
+    let usual = gossip_member::internal::overlay::values(&Config::lan());
     LIMITS.iter().any(|(key, _)| {
         let value = |table: &std::collections::BTreeMap<String, toml::Value>| table.get(*key).cloned();
         *key != "max_bytes_per_second" && value(&all) != value(&usual)

@@ -1,5 +1,6 @@
 //! Tasks are routed to workers that meet their requirements.
 
+use gossip_core::internal::NodeExt as _;
 use gossip_core::kv::Scope;
 use gossip_core::reserved::key::WORK;
 use gossip_sim::internal::world::Application;

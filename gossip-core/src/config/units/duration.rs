@@ -22,7 +22,6 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 }
 
 /// Like [`parse_duration`], but returns microseconds, for callers that accept longer durations.
-#[doc(hidden)]
 pub fn parse_micros(text: &str) -> Option<u128> {
     let mut rest = text.trim();
     if rest == "0" {

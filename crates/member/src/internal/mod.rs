@@ -1,5 +1,8 @@
 //! The private API that this crate offers to the other crates of its workspace. It may change in any release.
 
+#[cfg(feature = "overlay")]
+pub mod overlay;
+
 #[cfg(all(feature = "access", feature = "committee"))]
 use gossip_committee::Refused;
 #[cfg(feature = "committee")]
