@@ -9,6 +9,7 @@ use core::ops::Deref;
 
 use bytes::Bytes;
 use gossip_collections::SmallVec;
+#[cfg(feature = "values")]
 use gossip_crdt::internal::RetireExt as _;
 use gossip_crdt::{Codec as _, Dot, Stamp};
 

@@ -1,6 +1,7 @@
 //! Estimates the memory used by keys in the key-value store. The estimate depends only on a key's content, so all
 //! members compute the same value.
 
+#[cfg(feature = "values")]
 use gossip_crdt::internal::CountsExt as _;
 use gossip_crdt::{Codec as _, Dot};
 
