@@ -72,7 +72,8 @@ pub trait ReadinessExt<P: Peer> {
     /// Whether the member has peers, but none of them is known to belong to the existing cluster.
     fn is_stranded(&self) -> bool;
 
-    /// Whether a contact has responded, but the member has found only new members, of which one still waits for its own.
+    /// Whether a contact has responded, but the member has found only new members, of which one still waits for its
+    /// own.
     fn follows_waiting_member(&self) -> bool;
 
     /// Whether the member has found no peer within `membership.join_timeout`.

@@ -10,8 +10,8 @@ use crate::time::Instant;
 
 /// Private methods of [`Node`](crate::Node).
 pub trait NodeExt<P: Peer> {
-    /// Sends one more join request to a contact (seed node) that was passed to [`Node::join`](crate::Node::join) earlier. A failure is not
-    /// reported.
+    /// Sends one more join request to a contact (seed node) that was passed to [`Node::join`](crate::Node::join)
+    /// earlier. A failure is not reported.
     ///
     /// If the contact belongs to another cluster, the two clusters merge only if this node has never seen a member at
     /// that address.
@@ -27,7 +27,8 @@ pub trait NodeExt<P: Peer> {
     /// Replaces the JSON object with the name and the tags. The application's metadata is unchanged.
     ///
     /// # Errors
-    /// See [`Node::set_metadata`](crate::Node::set_metadata). The limit in the error is the space that remains for `object`.
+    /// See [`Node::set_metadata`](crate::Node::set_metadata). The limit in the error is the space that remains for
+    /// `object`.
     fn set_profile(&mut self, now: Instant, object: &[u8]) -> Result<(), CommandError>;
 
     /// Returns the number of members that count towards a majority.
@@ -56,8 +57,8 @@ pub trait NodeExt<P: Peer> {
     /// from the first timer that it delayed.
     fn paused(&self) -> Duration;
 
-    /// Returns the total time reported through [`Node::handle_sleep`](crate::Node::handle_sleep), so that other layers can adjust their own expiry
-    /// times.
+    /// Returns the total time reported through [`Node::handle_sleep`](crate::Node::handle_sleep), so that other layers
+    /// can adjust their own expiry times.
     fn slept(&self) -> Duration;
 
     /// Returns the limits of the event queue, so that a driver can apply them to its own queues.
@@ -74,8 +75,9 @@ pub trait NodeExt<P: Peer> {
 /// Variants of [`Node::hand_over`](crate::Node::hand_over) that have a deadline.
 #[cfg(any(feature = "broadcast", feature = "kv"))]
 pub trait NodeHandOverExt {
-    /// Like [`Node::hand_over`](crate::Node::hand_over), for a node that is about to leave. From now on, the node rejects writes and broadcast
-    /// messages, so the hand-over covers all that it will ever have accepted. Other commands still work.
+    /// Like [`Node::hand_over`](crate::Node::hand_over), for a node that is about to leave. From now on, the node
+    /// rejects writes and broadcast messages, so the hand-over covers all that it will ever have accepted. Other
+    /// commands still work.
     ///
     /// While anything is unconfirmed, the hand-over retries until `deadline`, even if its peers are silent or down. It
     /// gives up sooner only if they have all left. [`Node::leave`](crate::Node::leave) waits for it.

@@ -23,8 +23,8 @@ pub trait CommitteeExt<P: Address> {
     /// As `Committee::decide`.
     fn claim_for(&self, name: Name, note: String, timeout: Duration) -> impl Future<Output = Result<Claim<P>>> + Send;
 
-    /// Calls `look` with this member's part in the committee, while the member is locked. It must be quick, and must not
-    /// call this member.
+    /// Calls `look` with this member's part in the committee, while the member is locked. It must be quick, and must
+    /// not call this member.
     fn inspect<R>(&self, look: impl FnOnce(&gossip_committee::Committee<Registry>, &Node<P>) -> R) -> R;
 
     /// Checks that this member can tell whether its cluster has a committee.

@@ -18,7 +18,8 @@ pub fn key_names(keyring: &Keyring) -> String {
     keyring.ids().map(name).collect::<Vec<String>>().join(", ")
 }
 
-/// Reads a secret of up to 16 KiB, which is wiped when it is dropped. Errors call it `name`, and `hint` says how to get one.
+/// Reads a secret of up to 16 KiB, which is wiped when it is dropped. Errors call it `name`, and `hint` says how to get
+/// one.
 ///
 /// # Errors
 /// As [`read_keyring`](super::read_keyring).
