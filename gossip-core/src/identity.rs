@@ -98,6 +98,9 @@ pub struct Identity {
     pub id: NodeId,
     /// A number that increases each time the member starts: a persisted counter or, without a disk, the Unix time in
     /// milliseconds. Incarnation numbers and write versions are scoped to a generation.
+    ///
+    /// Keep it below 2^48, which rules out microseconds and nanoseconds. The versions of writes have no space for more,
+    /// so other members would have to infer from the order of arrival which run wrote a key.
     pub generation: u64,
 }
 

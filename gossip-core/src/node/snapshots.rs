@@ -46,6 +46,8 @@ impl<P: Peer> Node<P> {
         #[cfg(feature = "kv")]
         self.renewal.plan(cx.now);
         self.membership.settle(cx, None);
+        #[cfg(feature = "kv")]
+        self.follow_generations(now);
         Ok(())
     }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use siphasher::sip::SipHasher13;
 
 use crate::event::Event;
-use crate::kv::{Content, Kv, Scope, StoredKey};
+use crate::kv::{Content, Kv, Scope, StoredKey, Version};
 use crate::reserved;
 
 /// A key with its value.
@@ -25,6 +25,9 @@ pub struct KeyEntry {
     pub value: Bytes,
     /// The content of a key that holds a CRDT, such as a counter or a set, instead of a plain value.
     pub typed: Option<Box<Content>>,
+    /// The write that set [`Self::value`]. For typed content, it is the highest version among the latest writes.
+    pub version: Version,
+    merged: Option<Bytes>,
 }
 
 impl KeyEntry {
@@ -34,10 +37,25 @@ impl KeyEntry {
         Filter { scope, prefix: prefix.as_ref().to_vec() }.entries(kv)
     }
 
-    fn of(held: &StoredKey<'_>) -> Self {
+    /// Returns the key's concurrent values, combined by its [merge function](crate::kv::KvMut::merge_with). If the key
+    /// has only one value or no such function, this is [`Self::value`].
+    pub fn merged(&self) -> &Bytes {
+        self.merged.as_ref().unwrap_or(&self.value)
+    }
+
+    pub(super) fn of(kv: &Kv<'_>, held: &StoredKey<'_>) -> Option<Self> {
+        let version = held.entry().map(|entry| entry.version).or_else(|| held.versions().pop())?;
         let value = held.value_bytes();
         let typed = value.is_none().then(|| Box::new(held.content()));
-        Self { scope: held.scope(), key: held.key().to_vec(), value: value.unwrap_or_default(), typed }
+        let merged = kv.merge_siblings(held.scope(), held.key()).map(Bytes::from);
+        Some(Self {
+            scope: held.scope(),
+            key: held.key().to_vec(),
+            value: value.unwrap_or_default(),
+            typed,
+            version,
+            merged,
+        })
     }
 }
 
@@ -70,7 +88,7 @@ impl Filter {
     }
 
     fn entries(&self, kv: &Kv<'_>) -> Vec<KeyEntry> {
-        self.select(kv).map(|held| KeyEntry::of(&held)).collect()
+        self.select(kv).filter_map(|held| KeyEntry::of(kv, &held)).collect()
     }
 
     fn select<'a>(&self, kv: &Kv<'a>) -> impl Iterator<Item = StoredKey<'a>> {
@@ -127,7 +145,7 @@ impl KeyView {
         for name in core::mem::take(&mut self.changed) {
             if let Some(held) = kv.key(name.0, &name.1) {
                 self.seen.insert(name, hash_of_writes(&held));
-                updates.push(KeyUpdate::Set(KeyEntry::of(&held)));
+                updates.extend(KeyEntry::of(kv, &held).map(KeyUpdate::Set));
             } else if self.seen.remove(&name).is_some() {
                 updates.push(KeyUpdate::Deleted { scope: name.0, key: name.1.to_vec() });
             }

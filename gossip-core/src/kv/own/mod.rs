@@ -1,11 +1,12 @@
 //! Member-owned keys, which live in one member's namespace and may only be written by that member. `ephemeral`
-//! implements ephemeral keys, and `signed` authenticates the values of member-owned keys.
+//! and `runs` implement ephemeral keys, and `signed` authenticates the values of member-owned keys.
 //!
 //! This file defines the format of a signed value. When all members have key pairs, the owner appends its public key, a
 //! signature and a marker to each value. The signature is therefore replicated and persisted along with the value, and
 //! is stripped before readers see it.
 
 pub(super) mod ephemeral;
+pub(super) mod runs;
 #[cfg(feature = "identities")]
 pub(super) mod signed;
 #[cfg(not(feature = "identities"))]
