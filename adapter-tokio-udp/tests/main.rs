@@ -7,6 +7,7 @@ mod habits;
 mod in_memory;
 mod invites;
 mod loopback;
+mod member_states;
 mod own_address;
 
 /// Selects the size of a test: `small` by default, or `full` if `GOSSIP_FULL` or `GOSSIP_LONG` is set.

@@ -104,9 +104,7 @@ impl<P: Address> Mesh<P> {
     /// # Ok(()) });
     /// ```
     pub fn metrics(&self) -> Metrics {
-        let mut page = Metrics::default();
-        self.handle().with(|node, _| page.node(node));
-        page.transport(&self.handle().transport());
+        let mut page = self.handle().metrics();
         queries(&mut page, &self.query_stats());
         #[cfg(feature = "tasks")]
         self.with(|services, _, now| {

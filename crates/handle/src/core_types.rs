@@ -10,8 +10,8 @@ pub use gossip_core::kv::{Content, Diff, KvError, Quorum, Scope, Version, Versio
 #[doc(no_inline)]
 pub use gossip_core::lifecycle::ContactTrouble;
 #[doc(no_inline)]
-pub use gossip_core::watch::{KeyEntry, LiveMember};
+pub use gossip_core::watch::{KeyEntry, LiveMember, MemberState};
 #[doc(no_inline)]
 pub use gossip_core::{
-    Bytes, CommandError, Event, Instant, Layer, Node, NodeId, Peer, SnapshotError, Stats, Unconfirmed,
+    Bytes, CommandError, Event, Identity, Instant, Layer, Node, NodeId, Peer, SnapshotError, Stats, Unconfirmed,
 };

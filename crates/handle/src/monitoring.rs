@@ -6,6 +6,7 @@ use crate::events::Events;
 use crate::filter::EventFilter;
 use crate::handle::Handle;
 use crate::internal::HandleExt as _;
+use crate::metrics::Metrics;
 use crate::transport::TransportStats;
 
 /// # Monitoring
@@ -24,5 +25,14 @@ impl<P: Peer> Handle<P> {
     /// Returns the adapter's counters since the node was created.
     pub fn transport(&self) -> TransportStats {
         self.shared().transport().read()
+    }
+
+    /// Returns the metrics of the node and its adapter, under the same names as an agent's. Add any application metrics,
+    /// and then call [`Metrics::into_text`] to get the Prometheus text format.
+    pub fn metrics(&self) -> Metrics {
+        let mut page = Metrics::default();
+        self.with(|node, _| page.node(node));
+        page.transport(&self.transport());
+        page
     }
 }
