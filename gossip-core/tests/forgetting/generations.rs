@@ -16,7 +16,7 @@ fn own() -> Scope {
 }
 
 fn announce(cluster: &mut Cluster, key: &str, value: &str) {
-    cluster.kv(2).set_with(own(), key.as_bytes(), value.as_bytes(), &THIS_RUN).unwrap();
+    cluster.kv(2).set_with(own(), key, value.as_bytes(), &THIS_RUN).unwrap();
 }
 
 /// Returns a cluster in which node 2 has this generation, and the ephemeral keys `ready` and `shard` with the value `old`.
