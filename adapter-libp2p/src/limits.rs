@@ -1,28 +1,8 @@
-//! Recognises connections that were denied because of a connection limit.
-
-use std::{error, fmt};
+//! Recognises connections that were denied by `connection_limits`.
 
 use libp2p_connection_limits::Exceeded;
 use libp2p_core::Endpoint;
 use libp2p_swarm::ConnectionDenied;
-
-/// The error with which this behaviour denies a connection.
-#[derive(Debug)]
-pub(crate) enum BudgetExceeded {
-    MaxConnections,
-    Reserved,
-}
-
-impl fmt::Display for BudgetExceeded {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::MaxConnections => "gossip's max_connections limit has been reached",
-            Self::Reserved => "the remaining slots of the connection limit are reserved for gossip's members",
-        })
-    }
-}
-
-impl error::Error for BudgetExceeded {}
 
 /// A limit of `connection_limits` on established connections.
 #[derive(Clone, Copy)]
@@ -39,7 +19,7 @@ impl Limit {
 }
 
 pub(crate) fn is_limit_error(cause: &ConnectionDenied) -> bool {
-    cause.downcast_ref::<BudgetExceeded>().is_some() || cause.downcast_ref::<Exceeded>().is_some()
+    cause.downcast_ref::<Exceeded>().is_some()
 }
 
 /// Returns the `connection_limits` limit that denied a connection, if closing a connection to another peer would help.

@@ -1,6 +1,7 @@
 //! The integration tests of this crate. They share one program, which builds faster than one for each file.
 
 mod conformance;
+mod habits;
 mod interop;
 mod loopback;
 mod mesh;

@@ -36,6 +36,9 @@ use crate::peer::Libp2pPeer;
 use crate::protocol::{Inbound, Protocols, Purpose, Substream};
 
 const LANES: [Lane; 2] = [Lane::Datagram, Lane::Stream];
+/// Maximum number of times that a denied connection reports instead of running. A swarm buffers far fewer reports and
+/// closes the connection before it reads any, so this limit only matters if the behaviour has been dropped.
+const MAX_DENIAL_REPORTS: u16 = 1024;
 
 /// Messages from the behaviour to a connection.
 #[derive(Debug)]
@@ -64,6 +67,8 @@ pub enum ToBehaviour {
     Verdict(Verdict),
     /// The peer is about to close the connection.
     Closing,
+    /// The connection was denied, and is waiting to be closed.
+    Denied,
     /// The other end has responded to a check.
     Alive,
     /// The other end has vanished.
@@ -118,6 +123,8 @@ pub struct Handler {
     sharing: Sharing,
     initiator: Initiator,
     responder: Option<Responder>,
+    /// Number of [`ToBehaviour::Denied`] reports that remain. Zero unless the connection was denied.
+    denial_reports: u16,
 }
 
 type Event = ConnectionHandlerEvent<Protocols, Purpose, ToBehaviour>;
@@ -146,7 +153,16 @@ impl Handler {
             sharing: Sharing::new(dialler, is_protected),
             initiator: Initiator::default(),
             responder: None,
+            denial_reports: 0,
         }
+    }
+
+    /// Keeps the connection from negotiating any substream until the behaviour has closed it.
+    ///
+    /// The peer would otherwise send its queued packets and lose them, instead of keeping them for its next dial. A
+    /// connection does no I/O while its handler has events, and it waits when the swarm's event buffer is full.
+    pub(crate) fn deny(&mut self) {
+        self.denial_reports = MAX_DENIAL_REPORTS;
     }
 
     fn poll_send(&mut self, lane: Lane, cx: &mut Context<'_>) -> Poll<Event> {
@@ -281,6 +297,11 @@ impl ConnectionHandler for Handler {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Event> {
+        if self.denial_reports > 0 {
+            self.denial_reports -= 1;
+            return Poll::Ready(Event::NotifyBehaviour(ToBehaviour::Denied));
+        }
+
         self.outbox.take_if(|outbox| !outbox.register(self.connection, cx.waker()));
         loop {
             // Outgoing packets go before received ones, and the datagram lane goes before the stream lane.

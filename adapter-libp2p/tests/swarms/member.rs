@@ -129,7 +129,8 @@ async fn drive(
     loop {
         tokio::select! {
             event = swarm.select_next_some() => {
-                let connections = swarm.network_info().connection_counters().num_established();
+                // The swarm's own count includes denied connections, until it has closed them.
+                let connections = swarm.behaviour().gossip.handle().transport().connections as u32;
                 record.lock().unwrap().add(event, connections);
             }
             command = commands.recv() => match command {
