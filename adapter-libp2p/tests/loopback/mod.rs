@@ -3,5 +3,6 @@
 mod addresses;
 mod cluster;
 mod composed;
+mod hole_punching;
 mod strangers;
 pub(crate) mod support;
