@@ -2,6 +2,8 @@
 
 use super::{Node, Shared};
 use crate::broadcast::{Broadcasts, BroadcastsMut};
+use crate::event::Event;
+use crate::internal::BroadcastsExt as _;
 use crate::peer::Peer;
 use crate::time::Instant;
 #[cfg(test)]
@@ -22,6 +24,28 @@ impl<P: Peer> Node<P> {
     pub fn broadcasts(&self) -> Broadcasts<'_> {
         let Shared { config, table, now, .. }: &Shared<P> = &self.shared;
         self.broadcast.facade(*now, table.live().len().saturating_sub(1), config)
+    }
+
+    /// Excludes messages that were published before `now` from [`Node::poll_event`]. Call it before you join.
+    ///
+    /// By default, a node that joins or restarts receives the messages from the last `broadcast.history`, including
+    /// those that it handled before the restart. Message ages are accurate to a few tenths of a second, so a message
+    /// that was published just before `now` may still be delivered. The node still relays the excluded messages.
+    pub fn skip_history(&mut self, now: Instant) {
+        self.shared.advance(now);
+        self.shared.skips_before = Some(now);
+    }
+
+    /// Returns `event`, or the next one in the queue that [`Node::skip_history`] does not exclude.
+    #[inline]
+    pub(super) fn first_not_skipped(&mut self, mut event: Option<Event<P>>) -> Option<Event<P>> {
+        while let Some(time) = self.shared.skips_before
+            && let Some(Event::Broadcast(message)) = &event
+            && self.broadcasts().was_sent_before(message.id, time)
+        {
+            event = self.shared.events.pop();
+        }
+        event
     }
 
     /// Returns the addresses of this node's neighbours in the broadcast overlay: a few nearby members, a random one,

@@ -32,6 +32,10 @@ impl<P: Peer> Membership<P> {
                 self.handle_cookie(cx, from, *cookie);
             }
             (Section::Welcome(_), Some(index), Some(_)) => self.send_verdict(cx, from, index),
+            (Section::Cookie(_), _, None) => {
+                cx.stats.ignored_sections += 1;
+                self.check_reply_source(cx, from);
+            }
             _ => cx.stats.ignored_sections += 1,
         }
     }

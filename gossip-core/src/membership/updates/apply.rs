@@ -386,7 +386,7 @@ impl<P: Peer> Membership<P> {
 
     /// Switches to generation `known + 1`, where `known` is the generation that other members have recorded for this
     /// node.
-    pub(in crate::membership) fn take_generation_after(&mut self, cx: &mut Cx<'_, P>, known: u64) {
+    pub(crate) fn take_generation_after(&mut self, cx: &mut Cx<'_, P>, known: u64) {
         cx.me.generation = known.saturating_add(1);
         self.republish(cx, |_| ());
     }
