@@ -5,8 +5,11 @@
 //! cargo run -p gossip-examples --bin blocking -- 127.0.0.1:7001
 //! cargo run -p gossip-examples --bin polled -- 127.0.0.1:7002 127.0.0.1:7001
 //! ```
+//!
+//! [`own_transport`] has membership and broadcasts over a transport that sends and receives on different sockets.
 
 pub mod blocking;
+pub mod own_transport;
 pub mod polled;
 mod start;
 
@@ -21,6 +24,11 @@ struct Driving;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/membership.md")]
 struct Membership;
+
+/// Compiles the code on the page about migrating.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/switching.md")]
+struct Switching;
 
 /// Compiles the code in the README.
 #[cfg(doctest)]
