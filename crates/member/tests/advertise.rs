@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::access::Admin;
+use gossip_core::internal::NodeExt as _;
 use gossip_core::{Instant, KeyPair, Lane, Node};
 use gossip_member::{AccessSettings, Kind, Member, Phase, Settings};
 

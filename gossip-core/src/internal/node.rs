@@ -10,6 +10,16 @@ use crate::time::Instant;
 
 /// Private methods of [`Node`](crate::Node).
 pub trait NodeExt<P: Peer> {
+    /// Joins through `contact`, but afterwards retries it only while this node has no peers.
+    fn join_once(&mut self, now: Instant, contact: P) -> Result<(), CommandError>;
+
+    /// Tests whether another node responds at the advertised address, if this node has no peers. A driver calls this
+    /// when a contact resolves to that address, but its socket is not bound to it.
+    fn test_own_address(&mut self, now: Instant);
+
+    /// Sets the relay limit to zero permanently, for a transport that accepts packets only from their original sender.
+    fn disable_relaying(&mut self);
+
     /// Sends one more join request to a contact (seed node) that was passed to [`Node::join`](crate::Node::join)
     /// earlier. A failure is not reported.
     ///

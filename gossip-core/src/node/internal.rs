@@ -7,11 +7,28 @@ use crate::error::CommandError;
 use crate::event_queue::{Limits, Loss};
 use crate::identity::NodeId;
 use crate::internal::NodeExt;
-use crate::membership::{ME, Merge, name};
+use crate::membership::{AddressSource, ME, Merge, name};
 use crate::peer::Peer;
 use crate::time::Instant;
 
 impl<P: Peer> NodeExt<P> for Node<P> {
+    fn join_once(&mut self, now: Instant, contact: P) -> Result<(), CommandError> {
+        self.membership.join(&mut self.shared.cx(now), contact, AddressSource::Fallback)
+    }
+
+    fn test_own_address(&mut self, now: Instant) {
+        // A node without the cluster key would request it instead, and then join whoever responds.
+        #[cfg(feature = "access")]
+        if self.awaits_key() {
+            return;
+        }
+        self.membership.test_own_address(&mut self.shared.cx(now));
+    }
+
+    fn disable_relaying(&mut self) {
+        self.relay.disable();
+    }
+
     fn retry_join(&mut self, now: Instant, contact: &P) {
         self.membership.retry_join(&mut self.shared.cx(now), contact);
     }

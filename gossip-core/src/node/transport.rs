@@ -64,15 +64,4 @@ impl<P: Peer> Node<P> {
     pub fn is_guest(&self, addr: &P) -> bool {
         self.relay.is_guest(addr)
     }
-
-    /// Tests whether another node responds at the advertised address, if this node has no peers. A driver calls this
-    /// when a contact resolves to that address, but its socket is not bound to it.
-    pub fn test_own_address(&mut self, now: Instant) {
-        // A node without the cluster key would request it instead, and then join whoever responds.
-        #[cfg(feature = "access")]
-        if self.awaits_key() {
-            return;
-        }
-        self.membership.test_own_address(&mut self.shared.cx(now));
-    }
 }

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
+use gossip_core::internal::NodeExt as _;
 use gossip_core::{Config, Identity, Instant, Node, NodeId, Status};
 
 use self::net::{Host, Net};
