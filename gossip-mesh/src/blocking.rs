@@ -23,10 +23,7 @@
 use std::time::Duration;
 
 use futures_lite::future::or;
-use futures_timer::Delay;
-
-/// Longest time limit. A longer one might overflow the clock.
-const MAX_TIMEOUT: Duration = Duration::from_secs(1 << 30);
+use gossip_handle::Alarm;
 
 /// Blocks the calling thread until a future completes. Do not use it in async code: it stalls the thread's other tasks,
 /// and deadlocks if the member is one of them.
@@ -39,7 +36,7 @@ pub trait Wait: Future + Sized {
     /// Blocks for at most the given duration. On timeout, drops the future and returns `None`.
     fn wait_timeout(self, time: Duration) -> Option<Self::Output> {
         let over = async {
-            Delay::new(time.min(MAX_TIMEOUT)).await;
+            Alarm::after(time).await;
             None
         };
         block_on(or(async { Some(self.await) }, over))

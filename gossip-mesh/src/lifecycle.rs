@@ -89,6 +89,7 @@ impl<P: Address> Mesh<P> {
     /// Returns an error if the member stopped for a reason other than [`Mesh::leave`], most notably a name conflict:
     /// [`Namesake`](crate::ErrorKind::Namesake).
     pub async fn stopped(&self) -> Result<()> {
+        self.shared.runtime.cooperate().await;
         self.shared.reached(Progress::Ended).await;
         self.shared.await_orphaned_writes().await;
         lock(&self.shared.fault).clone().map_or(Ok(()), Err)
@@ -121,6 +122,7 @@ impl<P: Address> Mesh<P> {
         let (drain_time, leave_timeout) =
             self.with(|services, node, _| (services.drain_time(), node.config().membership.leave_timeout));
         let runtime = &self.shared.runtime;
+        runtime.cooperate().await;
         let limit = drain_time.max(MIN_DRAIN_TIME).saturating_add(DRAIN_OVERHEAD);
         if runtime.unless_stalled(limit, self.shared.reached(Progress::Ended)).await.is_none() {
             self.stop_stalled(leave_timeout).await;

@@ -27,11 +27,12 @@ pub(crate) trait Source: Send + 'static {
 
 impl<T: 'static> Subscription<T> {
     pub(crate) fn new(coop: &Coop, source: impl Source<Item = T>) -> Self {
-        let stream = stream::unfold((coop.clone(), source), |(coop, mut source)| async {
-            coop.cooperate().await;
-            Some((source.next().await?, (coop, source)))
-        });
-        Self { stream: Mutex::new(Box::pin(stream.fuse())) }
+        let items = stream::unfold(source, |mut source| async { Some((source.next().await?, source)) });
+        let mut items = Box::pin(items.fuse());
+        // This is outside the fuse, because a stream that has ended must also yield.
+        let mut coop = coop.clone();
+        let stream = stream::poll_fn(move |cx| coop.poll(cx, || items.poll_next(&mut Context::from_waker(cx.waker()))));
+        Self { stream: Mutex::new(Box::pin(stream)) }
     }
 
     #[cfg(feature = "serde")]

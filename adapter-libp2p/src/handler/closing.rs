@@ -8,7 +8,7 @@ use std::time::Duration;
 use asynchronous_codec::Bytes;
 use futures_core::Stream as _;
 use futures_sink::Sink as _;
-use futures_timer::Delay;
+use gossip_handle::Alarm;
 
 use super::request::{Failure, Request};
 use super::sharing::{Check, Sharing};
@@ -45,7 +45,7 @@ enum Step {
     Idle,
     Checking(Check),
     Asking(Request),
-    Draining(Delay),
+    Draining(Alarm),
     /// Another protocol may have begun to use the connection meanwhile.
     CheckingAgain(Check),
     Done,
@@ -93,7 +93,7 @@ impl Initiator {
                 if self.peer_keeps {
                     return self.give_up(Verdict::Shared);
                 }
-                self.step = Step::Draining(Delay::new(timeout));
+                self.step = Step::Draining(Alarm::after(timeout));
             }
             Step::Draining(timer) => {
                 if !is_drained {
@@ -123,7 +123,7 @@ impl Initiator {
 pub(super) struct Responder {
     substream: Substream,
     reply: Reply,
-    timer: Delay,
+    timer: Alarm,
 }
 
 enum Reply {
@@ -143,7 +143,7 @@ pub(super) enum Progress {
 
 impl Responder {
     pub(super) fn new(substream: Substream, sharing: &Sharing, timeout: Duration) -> Self {
-        Self { substream, reply: Reply::Checking(sharing.check()), timer: Delay::new(timeout) }
+        Self { substream, reply: Reply::Checking(sharing.check()), timer: Alarm::after(timeout) }
     }
 
     pub(super) fn stops_sending(&self) -> bool {

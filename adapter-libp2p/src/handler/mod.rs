@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 
 use asynchronous_codec::BytesMut;
 use futures_core::Stream;
-use futures_timer::Delay;
 use gossip_core::{Lane, NodeId};
+use gossip_handle::Alarm;
 use gossip_handle::TransportCounters;
 use libp2p_swarm::handler::{
     ConnectionEvent, DialUpgradeError, FullyNegotiatedInbound, FullyNegotiatedOutbound, StreamUpgradeError,
@@ -118,7 +118,7 @@ pub struct Handler {
     senders: [Sender; 2],
     /// Time of the last packet sent or received.
     used: Option<Instant>,
-    idle: Delay,
+    idle: Alarm,
     liveness: Liveness,
     sharing: Sharing,
     initiator: Initiator,
@@ -147,7 +147,7 @@ impl Handler {
             inbound: Default::default(),
             senders: Default::default(),
             used: wanted.then(Instant::now),
-            idle: Delay::new(settings.idle_timeout),
+            idle: Alarm::after(settings.idle_timeout),
             settings,
             liveness: Liveness::default(),
             sharing: Sharing::new(dialler, is_protected),
@@ -225,7 +225,7 @@ impl Handler {
             if left.is_zero() {
                 return;
             }
-            self.idle.reset(left);
+            self.idle = Alarm::after(left);
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use asynchronous_codec::BytesMut;
 use futures_core::Stream as _;
-use futures_timer::Delay;
+use gossip_handle::Alarm;
 
 use crate::protocol::Substream;
 
@@ -15,7 +15,7 @@ pub(super) enum Request {
     Unsent,
     /// The swarm applies a timeout to the negotiation.
     Opening,
-    Open(Box<Substream>, Delay),
+    Open(Box<Substream>, Alarm),
     Failed(Failure),
 }
 
@@ -37,7 +37,7 @@ impl Request {
     }
 
     pub(super) fn handle_negotiated(&mut self, result: Result<Substream, Failure>, timeout: Duration) {
-        *self = result.map_or_else(Self::Failed, |substream| Self::Open(Box::new(substream), Delay::new(timeout)));
+        *self = result.map_or_else(Self::Failed, |substream| Self::Open(Box::new(substream), Alarm::after(timeout)));
     }
 
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(BytesMut, Substream), Failure>> {

@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use atomic_waker::AtomicWaker;
-use futures_timer::Delay;
+use gossip_handle::Alarm;
 
 /// How long to wait for short exchanges and negotiations to finish.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(250);
@@ -34,7 +34,7 @@ pub(super) struct Sharing {
 /// A check in progress for other users of the connection.
 pub(super) struct Check {
     calls_before: usize,
-    timer: Delay,
+    timer: Alarm,
 }
 
 impl Sharing {
@@ -59,7 +59,7 @@ impl Sharing {
     }
 
     pub(super) fn check(&self) -> Check {
-        Check { calls_before: self.keep_alive_calls.load(Relaxed), timer: Delay::new(CHECK_TIMEOUT) }
+        Check { calls_before: self.keep_alive_calls.load(Relaxed), timer: Alarm::after(CHECK_TIMEOUT) }
     }
 
     pub(super) fn poll_is_shared(&self, check: &mut Check, cx: &mut Context<'_>) -> Poll<bool> {

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use futures_timer::Delay;
+use gossip_handle::Alarm;
 
 /// Minimum timer delay, matching the resolution of runtime timers.
 pub(crate) const RESOLUTION: Duration = Duration::from_millis(1);
@@ -19,14 +19,17 @@ pub(crate) struct Timer {
 }
 
 enum Source {
-    /// Each reset wakes the timer thread, so this timer is never postponed.
-    Portable(Delay),
+    /// Each change allocates and takes a process-wide lock, so this timer is never postponed.
+    Portable(Alarm),
     #[cfg(target_os = "linux")]
     Kernel(kernel::KernelTimer),
 }
 
 impl Timer {
     pub(crate) fn new() -> Self {
+        // The swarm's own timers panic if their thread cannot be started, so start it before the process is at its limit.
+        drop(futures_timer::Delay::new(Duration::ZERO));
+
         #[cfg(target_os = "linux")]
         if let Some(timer) = kernel::KernelTimer::start() {
             return Self { source: Source::Kernel(timer), armed_for: None };
@@ -35,7 +38,7 @@ impl Timer {
     }
 
     fn portable() -> Self {
-        Self { source: Source::Portable(Delay::new(Duration::ZERO)), armed_for: None }
+        Self { source: Source::Portable(Alarm::after(Duration::ZERO)), armed_for: None }
     }
 
     /// Wakes the task by `deadline`. Ready once for each time that the timer fires, which may be early.
@@ -46,7 +49,7 @@ impl Timer {
             self.arm(now, at);
         }
         let fired = match &mut self.source {
-            Source::Portable(delay) => Pin::new(delay).poll(cx),
+            Source::Portable(alarm) => Pin::new(alarm).poll(cx),
             #[cfg(target_os = "linux")]
             Source::Kernel(timer) => timer.poll_fired(cx),
         };
@@ -55,11 +58,11 @@ impl Timer {
 
     fn arm(&mut self, now: Instant, at: Instant) {
         match &mut self.source {
-            Source::Portable(delay) => delay.reset(at - now),
+            Source::Portable(alarm) => *alarm = Alarm::after(at - now),
             #[cfg(target_os = "linux")]
             Source::Kernel(timer) => {
                 if !timer.try_set(at) {
-                    self.source = Source::Portable(Delay::new(at - now));
+                    self.source = Source::Portable(Alarm::after(at - now));
                 }
             }
         }

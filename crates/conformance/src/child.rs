@@ -6,6 +6,8 @@ use std::ffi::OsStr;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+pub use crate::own_process::{in_own_process, with_fork, with_thread_limit};
+
 /// The environment variables that disable an agent's generated key and default data directory.
 pub const OPT_OUTS: [&str; 2] = ["GOSSIP_INSECURE", "GOSSIP_IN_MEMORY"];
 

@@ -73,6 +73,7 @@ mod lab;
 pub mod lifecycle;
 pub mod machine;
 mod mixed;
+mod own_process;
 mod ports;
 pub mod relay;
 pub mod timeouts;
@@ -113,7 +114,7 @@ macro_rules! behaviours {
 }
 
 /// Creates a test for each habit of host programs that an adapter must tolerate: loops that are always ready, panics,
-/// cancellation, calls from other threads, and calls after the executor has stopped.
+/// cancellation, calls from other threads, calls after the executor has stopped, `fork`, and the thread limit.
 ///
 /// Pass an adapter that runs its nodes on the thread that calls [`Adapter::block_on`], and only during that call.
 /// Otherwise the tests can neither starve a node nor stop its executor, and pass trivially.
@@ -128,7 +129,12 @@ macro_rules! host_habits {
             a_busy_key_watch_lets_the_node_run,
             new_member_watches_let_the_node_run,
             a_loop_of_readiness_checks_lets_the_node_run,
+            many_streams_in_one_task_let_the_node_run,
+            calls_of_two_nodes_in_one_task_yield_together,
+            streams_of_a_stopped_node_let_other_nodes_run,
+            calls_of_a_stopped_node_let_other_nodes_run,
             polling_without_waiting_drains_a_backlog_while_the_node_is_starved,
+            polling_without_waiting_drains_the_backlog_of_a_stopped_node,
             a_panic_in_a_closure_leaves_the_node_running,
             cancelled_receives_lose_nothing,
             a_plain_thread_can_await_calls,
@@ -136,6 +142,8 @@ macro_rules! host_habits {
             a_shutdown_returns_after_the_executor_has_stopped,
             an_abort_returns_after_the_executor_has_stopped,
             calls_with_a_timeout_return_after_the_executor_has_stopped,
+            timers_work_after_a_fork,
+            calls_work_at_the_thread_limit,
         }
     };
 }

@@ -54,7 +54,7 @@ impl Inbox {
         self.queue.lock().waiting.len()
     }
 
-    fn poll_recv(&self, cx: &Context<'_>, holds: bool) -> Poll<Option<Direct>> {
+    fn poll_recv(&mut self, cx: &Context<'_>, holds: bool) -> Poll<Option<Direct>> {
         self.coop.poll(cx, || self.queue.poll_next(cx, holds))
     }
 }
@@ -63,7 +63,7 @@ impl Stream for Inbox {
     type Item = Direct;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Direct>> {
-        self.poll_recv(cx, false)
+        self.get_mut().poll_recv(cx, false)
     }
 }
 

@@ -12,6 +12,7 @@ use crate::events::Events;
 pub use crate::filter::EventFilter;
 use crate::handle::Handle;
 pub use crate::recorder::KeyRecorder;
+pub use crate::spare_thread::has_spare_thread;
 pub use crate::sweep::Sweeper;
 
 /// Private methods of [`Events`].

@@ -10,6 +10,7 @@ use futures_core::Stream;
 use gossip_core::watch::{MemberState, MemberStateUpdate, MemberStateView};
 use gossip_core::{Event, Peer};
 
+use crate::coop::Coop;
 use crate::handle::Handle;
 use crate::sweep::Sweeper;
 
@@ -38,7 +39,7 @@ impl<P: Peer> Handle<P> {
     pub fn watch_member_states(&self, prefix: impl AsRef<[u8]>) -> MemberStateWatch<P> {
         let view = MemberStateView::new(prefix);
         let watcher = self.shared().run(|state, _| state.state_watchers.add(view, state.watchers.members.add()));
-        MemberStateWatch { handle: self.clone(), watcher }
+        MemberStateWatch { handle: self.clone(), coop: self.coop().clone(), watcher }
     }
 
     /// Returns the [live members](Handle::live_members), each with its own keys that start with `prefix`. A member that
@@ -57,6 +58,7 @@ impl<P: Peer> Handle<P> {
 #[derive(Debug)]
 pub struct MemberStateWatch<P: Peer> {
     handle: Handle<P>,
+    coop: Coop,
     watcher: Arc<StateWatcher<P>>,
 }
 
@@ -77,8 +79,8 @@ impl<P: Peer> Stream for MemberStateWatch<P> {
     type Item = Vec<MemberStateUpdate<P>>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let Self { handle, watcher } = &*self;
-        handle.coop().poll(cx, || {
+        let Self { handle, coop, watcher } = self.get_mut();
+        coop.poll(cx, || {
             watcher.waker.register(cx.waker());
             handle.shared().read(|state| match watcher.view().refresh(state.node.node()) {
                 updates if !updates.is_empty() => Poll::Ready(Some(updates)),

@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
-use futures_timer::Delay;
 use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::{CommandError, Node, Peer};
 
+use crate::alarm::Alarm;
 use crate::coop::{Coop, STALL_TIMEOUT};
 use crate::timeout::clamp_timeout;
 
@@ -49,8 +49,9 @@ impl Future for Sending {
     type Output = Outcome;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Outcome> {
-        let polled = self.coop.poll(cx, || {
-            let mut pending = self.pending.lock();
+        let Self { coop, pending, .. } = &mut *self;
+        let polled = coop.poll(cx, || {
+            let mut pending = pending.lock();
             if let Some(outcome) = pending.outcome {
                 return Poll::Ready(outcome);
             }
@@ -124,15 +125,17 @@ impl Waiters {
     /// Wakes all waiting tasks, because no more outcomes will arrive.
     pub(crate) fn close(&mut self, woken: &mut Vec<Waker>) {
         woken.extend(self.0.pending().drain().filter_map(|(_, pending)| pending.settle(Err(SendFailure::Closed))));
+        // A handle that outlives the node must not keep the timer thread running.
+        self.0.timer.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
 }
 
-/// The messages in transit, and a timer that wakes their tasks so that they can notice a stalled driver. A timer for
-/// each message would wake the timer thread twice per message.
+/// The messages in transit, and a timer that wakes their tasks so that they can notice a stalled driver. It is cheaper
+/// than a timer for each message.
 #[derive(Debug, Default)]
 struct Transit {
     pending: Mutex<HashMap<DirectId, Arc<Pending>>>,
-    timer: Mutex<Option<Delay>>,
+    timer: Mutex<Option<Alarm>>,
     is_timer_running: AtomicBool,
 }
 
@@ -141,9 +144,13 @@ impl Transit {
         if self.is_timer_running.swap(true, Ordering::AcqRel) {
             return;
         }
+        let Some(alarm) = Alarm::try_after(STALL_TIMEOUT) else {
+            self.is_timer_running.store(false, Ordering::Release);
+            return;
+        };
         let waker = Waker::from(Arc::clone(self));
         let mut timer = self.timer.lock().unwrap_or_else(PoisonError::into_inner);
-        let polled = Pin::new(timer.insert(Delay::new(STALL_TIMEOUT))).poll(&mut Context::from_waker(&waker));
+        let polled = Pin::new(timer.insert(alarm)).poll(&mut Context::from_waker(&waker));
         drop(timer);
         if polled.is_ready() {
             waker.wake();

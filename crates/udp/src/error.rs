@@ -56,7 +56,8 @@ pub enum BindError {
         /// The underlying error.
         source: io::Error,
     },
-    /// No runtime is available: the tokio adapter was called outside a tokio runtime, or no thread could be created.
+    /// No runtime is available: the tokio adapter was called outside a tokio runtime, no thread could be created, or
+    /// the reactor of smol and async-std was started before a `fork`.
     NoRuntime {
         /// The underlying error.
         source: io::Error,

@@ -2,7 +2,7 @@
 //!
 //! A call goes to the runtime's blocking pool, because programs rely on what tokio does for those: paused time does not
 //! advance while one runs, and dropping the runtime waits for it. If the pool has no thread for it, a new thread runs
-//! the call instead.
+//! the call instead. At the thread limit, a task runs it, because blocking the runtime is better than never writing.
 
 use std::sync::{Arc, Mutex, Weak};
 use std::thread;
@@ -16,7 +16,7 @@ use crate::lock;
 /// Time for which a call waits for a thread of the pool.
 const QUEUE_TIMEOUT: Duration = Duration::from_millis(10);
 
-type Call = Box<dyn FnOnce() + Send>;
+pub(super) type Call = Box<dyn FnOnce() + Send>;
 
 /// A member's view of a blocking pool that it shares with the application.
 #[derive(Clone, Debug, Default)]
@@ -32,21 +32,24 @@ struct Job(Mutex<Option<Call>>);
 struct JoinOnDrop(Arc<Job>);
 
 impl BlockingPool {
-    /// Runs `call`. `enqueue` adds an entry to the queue of the runtime's pool.
-    pub(crate) fn spawn(&self, runtime: &impl Runtime, call: Call, enqueue: impl Fn(Call) + Send + 'static) {
+    /// Runs `call`. `try_enqueue` adds an entry to the queue of the runtime's pool, and returns whether it could.
+    pub(super) fn spawn(&self, runtime: &impl Runtime, call: Call, try_enqueue: impl FnOnce(Call) -> bool) {
         let job = Arc::new(Job(Mutex::new(Some(call))));
         if lock(&self.overdue_entry).strong_count() > 0 {
-            return runtime.spawn(Box::pin(run_on_new_thread(job, enqueue)));
+            return runtime.spawn(Box::pin(run_on_new_thread(job)));
         }
 
         let (started_tx, started_rx) = oneshot::channel::<()>();
         let entry = Arc::new(());
         let weak_entry = Arc::downgrade(&entry);
         let queued_job = Arc::clone(&job);
-        enqueue(Box::new(move || {
+        let is_enqueued = try_enqueue(Box::new(move || {
             drop((entry, started_tx));
             queued_job.run();
         }));
+        if !is_enqueued {
+            return runtime.spawn(Box::pin(run_on_new_thread(job)));
+        }
 
         let timeout = runtime.sleep(QUEUE_TIMEOUT);
         let overdue_entry = Arc::clone(&self.overdue_entry);
@@ -54,14 +57,14 @@ impl BlockingPool {
             futures_lite::future::or(async { _ = started_rx.await }, timeout).await;
             if weak_entry.strong_count() > 0 {
                 *lock(&overdue_entry) = weak_entry;
-                run_on_new_thread(job, enqueue).await;
+                run_on_new_thread(job).await;
             }
         }));
     }
 }
 
-/// Runs a job on a thread of its own. If the process cannot start one, the job has to wait for the pool after all.
-async fn run_on_new_thread(job: Arc<Job>, enqueue: impl Fn(Call)) {
+/// Runs a job on a thread of its own, or in this task if the process cannot start one.
+async fn run_on_new_thread(job: Arc<Job>) {
     let (finished_tx, finished_rx) = oneshot::channel::<()>();
     let thread_job = Arc::clone(&job);
     let spawned = thread::Builder::new().name("gossip-blocking".into()).spawn(move || {
@@ -69,7 +72,7 @@ async fn run_on_new_thread(job: Arc<Job>, enqueue: impl Fn(Call)) {
         drop(finished_tx);
     });
     if spawned.is_err() {
-        return enqueue(Box::new(move || job.run()));
+        return job.run();
     }
     let _guard = JoinOnDrop(job);
     _ = finished_rx.await;

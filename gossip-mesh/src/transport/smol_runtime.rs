@@ -28,7 +28,10 @@ impl Runtime for Smol {
     }
 
     fn spawn_blocking(&self, call: Box<dyn FnOnce() + Send>) {
-        self.pool.spawn(self, call, |call| smol::unblock(call).detach());
+        self.pool.spawn(self, call, |call| {
+            smol::unblock(call).detach();
+            true
+        });
     }
 
     fn sleep(&self, time: Duration) -> Work {

@@ -2,26 +2,32 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use futures_timer::Delay;
-use gossip_handle::clamp_timeout;
+use gossip_handle::Alarm;
+use gossip_handle::internal::has_spare_thread;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 
-use super::blocking_pool::BlockingPool;
+use super::blocking_pool::{BlockingPool, Call};
 use super::{Runtime, Work};
 use crate::error::{Error, Result};
+use crate::lock;
+
+/// Time after a blocking call for which tokio's pool is assumed to have a thread. By default, it keeps one for 10 s.
+const POOL_KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 /// A tokio runtime with I/O and time enabled.
 #[derive(Clone)]
 pub struct Tokio {
     handle: Handle,
     pool: BlockingPool,
+    /// When tokio's blocking pool last accepted a call.
+    last_enqueued: Arc<Mutex<Option<Instant>>>,
     sentinel: Arc<OnceLock<Sentinel>>,
 }
 
@@ -53,7 +59,7 @@ impl Tokio {
     }
 
     pub(super) fn new(handle: Handle) -> Self {
-        Self { handle, pool: BlockingPool::default(), sentinel: Arc::default() }
+        Self { handle, pool: BlockingPool::default(), last_enqueued: Arc::default(), sentinel: Arc::default() }
     }
 
     /// The runtime's own time, also on other threads.
@@ -61,6 +67,20 @@ impl Tokio {
     pub(crate) fn virtual_now(&self) -> tokio::time::Instant {
         let _inside = self.handle.enter();
         tokio::time::Instant::now()
+    }
+
+    /// Adds a call to tokio's blocking pool. Returns false if the pool may have no thread, and cannot start one.
+    fn try_enqueue(&self, call: Call) -> bool {
+        let now = Instant::now();
+        let has_thread = lock(&self.last_enqueued).is_some_and(|last| now < last + POOL_KEEP_ALIVE);
+        if !has_thread && !has_spare_thread() {
+            return false;
+        }
+
+        // tokio still panics if another thread has taken the spare one, or if the pool has a shorter keep-alive.
+        let is_enqueued = catch_unwind(AssertUnwindSafe(|| self.handle.spawn_blocking(call))).is_ok();
+        *lock(&self.last_enqueued) = is_enqueued.then_some(now);
+        is_enqueued
     }
 
     /// Calls `poll` unless the runtime has shut down.
@@ -83,8 +103,7 @@ impl Runtime for Tokio {
     }
 
     fn spawn_blocking(&self, call: Box<dyn FnOnce() + Send>) {
-        let handle = self.handle.clone();
-        self.pool.spawn(self, call, move |call| drop(handle.spawn_blocking(call)));
+        self.pool.spawn(self, call, |call| self.try_enqueue(call));
     }
 
     /// The future falls back on the process's timer thread if the runtime has shut down or may be idle.
@@ -102,7 +121,7 @@ impl Runtime for Tokio {
                 Some(Poll::Ready(())) => Poll::Ready(()),
                 Some(Poll::Pending) if !runtime.may_be_idle() => Poll::Pending,
                 _ => {
-                    let start = || Delay::new(clamp_timeout(time.saturating_sub(began.elapsed())));
+                    let start = || Alarm::after(time.saturating_sub(began.elapsed()));
                     Pin::new(fallback.get_or_insert_with(start)).poll(cx)
                 }
             })

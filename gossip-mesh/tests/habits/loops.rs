@@ -1,8 +1,9 @@
 //! Loops whose every `await` is ready immediately.
 
-use std::task::{Context, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use futures_lite::StreamExt as _;
 use gossip_mesh::messages::SendOptions;
 use gossip_mesh::node::kv::Scope;
 use gossip_mesh::{Bytes, Error, Mesh};
@@ -53,6 +54,40 @@ fn a_backlog_of_messages_lets_the_member_run() {
 #[test]
 fn a_backlog_of_events_lets_the_member_run() {
     expect_progress!(|mesh, _| (mesh.events(), publish_backlog(&mesh)).0, |mut events| events.next().await.unwrap());
+}
+
+#[test]
+fn many_subscriptions_in_one_task_let_the_member_run() {
+    let prepare = |mesh: &Mesh| {
+        let mut subscriptions: Vec<_> = (0..200).map(|_| mesh.topic("idle").subscribe()).collect();
+        subscriptions.push(mesh.topic("topic").subscribe());
+        publish_backlog(mesh);
+        subscriptions
+    };
+    expect_progress!(|mesh, _| prepare(&mesh), |mut subscriptions| {
+        std::future::poll_fn(|cx| {
+            let is_ready = subscriptions.iter_mut().any(|messages| messages.poll_next(cx).is_ready());
+            if is_ready { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    });
+}
+
+#[test]
+fn an_ended_subscription_lets_another_member_run() {
+    expect_progress!(|mesh, _| stopped_member().topic("topic").subscribe(), |mut messages| messages.next().await);
+}
+
+#[test]
+fn calls_of_a_stopped_member_let_another_member_run() {
+    expect_progress!(|mesh, _| stopped_member(), |old| old.stopped().await.unwrap());
+    expect_progress!(|mesh, _| stopped_member(), |old| old.agreed().set("key", "value").await.unwrap_err());
+}
+
+fn stopped_member() -> Mesh {
+    let mesh = start_on_own_thread(member("old"));
+    in_time(mesh.leave());
+    mesh
 }
 
 #[test]

@@ -2,23 +2,14 @@
 
 use std::io::{self, Write};
 use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
 
+use gossip_conformance::child::{in_own_process, with_fork, with_thread_limit};
 use gossip_mesh::blocking::Wait as _;
 use gossip_mesh::queries::Query;
+use gossip_mesh::transport::{Runtime as _, Tokio};
 
 use super::{Host, LIMIT, in_time, member, one_worker, start_on_own_thread};
-
-/// Runs the calling test again in a child process, where this function calls `test`.
-fn in_own_process(test: impl FnOnce()) {
-    if std::env::var_os("GOSSIP_TEST_CHILD").is_some() {
-        return test();
-    }
-    let name = std::thread::current().name().unwrap().to_owned();
-    let mut child = gossip_conformance::child::child_command(std::env::current_exe().unwrap());
-    let output = child.args(["--exact", &name, "--nocapture"]).env("GOSSIP_TEST_CHILD", "1").output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "no test is named {name}");
-}
 
 /// The log. As with standard output, writing blocks while the application holds the lock.
 static LOG: Mutex<String> = Mutex::new(String::new());
@@ -85,6 +76,63 @@ fn a_relative_data_directory_survives_a_change_of_the_working_directory() {
             assert!(first.path().join("data/committee.log").exists());
             assert_eq!(second.path().read_dir().unwrap().count(), 0);
             std::env::set_current_dir(std::env::temp_dir()).unwrap();
+        }
+    });
+}
+
+const SHORT: Duration = Duration::from_millis(20);
+
+fn one_thread() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
+}
+
+#[test]
+fn lease_alarms_and_time_limits_work_after_a_fork() {
+    let use_timers = || {
+        let runtime = one_thread();
+        let (_mesh, tokio) =
+            runtime.block_on(async { (member("a").start().await.unwrap(), Tokio::current().unwrap()) });
+        // The runtime does not run during these calls.
+        tokio.alarm(SHORT).wait();
+        assert!(std::future::pending::<()>().wait_timeout(SHORT).is_none());
+    };
+    with_fork(|fork| {
+        use_timers();
+        fork();
+        use_timers();
+    });
+}
+
+#[test]
+fn a_member_writes_and_votes_at_the_thread_limit() {
+    with_thread_limit(|forbid_threads| {
+        forbid_threads();
+        let folder = tempfile::tempdir().unwrap();
+        one_thread().block_on(async {
+            let mesh = member("a").data_dir(folder.path()).start().await.unwrap();
+            mesh.found_committee(["a"]).await.unwrap();
+            mesh.agreed().set("key", "value").await.unwrap();
+            assert!(mesh.lock("job").await.unwrap().is_held());
+            Tokio::current().unwrap().alarm(SHORT).await;
+            mesh.leave().await;
+        });
+        assert!(std::future::pending::<()>().wait_timeout(SHORT).is_none());
+    });
+}
+
+/// The opposite fault of starting the timer thread in advance.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_stopped_member_leaves_no_thread() {
+    in_own_process(|| {
+        let count_threads = || std::fs::read_dir("/proc/self/task").unwrap().count();
+        let before = count_threads();
+        let _handle = one_thread().block_on(async { member("a").start().await.unwrap().handle().clone() });
+
+        let deadline = std::time::Instant::now() + LIMIT;
+        while count_threads() > before {
+            assert!(std::time::Instant::now() < deadline, "a thread outlives the member");
+            std::thread::yield_now();
         }
     });
 }

@@ -1,10 +1,13 @@
 //! Loops whose every `await` is ready immediately.
 
+use std::future::poll_fn;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::thread;
 use std::time::Duration;
 
+use futures_lite::StreamExt as _;
+use futures_lite::future::or;
 use gossip_core::broadcast::Class;
 use gossip_core::kv::Scope;
 use gossip_handle::Topic;
@@ -101,6 +104,72 @@ pub fn a_loop_of_readiness_checks_lets_the_node_run<A: Adapter>(adapter: &A) {
     });
 }
 
+/// One task selects over a watch for each of its clients, and the last watch is always ready.
+pub fn many_streams_in_one_task_let_the_node_run<A: Adapter>(adapter: &A) {
+    run(adapter, "many_streams_in_one_task_let_the_node_run", async |lab| {
+        let members = lab.cluster(&["host", "peer"]).await;
+        let host = lab.handle(&members[0]);
+        let mut watches: Vec<_> = (0..1000).map(|_| host.watch_keys(Scope::Shared, b"idle")).collect();
+        for watch in &mut watches {
+            assert!(now_or_never(watch.recv()).is_some());
+        }
+        watches.push(host.watch_keys(Scope::Shared, b"round"));
+
+        let mut round = 0_u32;
+        expect_progress(lab, &members, async || {
+            round += 1;
+            host.set(Scope::Shared, b"round", &round.to_be_bytes()).expect("the write is accepted");
+            poll_fn(|cx| {
+                let is_ready = watches.iter_mut().any(|watch| watch.poll_next(cx).is_ready());
+                if is_ready { Poll::Ready(()) } else { Poll::Pending }
+            })
+            .await;
+        })
+        .await;
+    });
+}
+
+/// While the call of one node yields, the task must not continue with that of another node, here a stopped one.
+pub fn calls_of_two_nodes_in_one_task_yield_together<A: Adapter>(adapter: &A) {
+    run(adapter, "calls_of_two_nodes_in_one_task_yield_together", async |lab| {
+        let members = lab.cluster(&["host", "peer"]).await;
+        let host = lab.handle(&members[0]);
+        let old = lab.start("old").await;
+        let mut old_events = lab.handle(&old).events();
+        lab.abort(old).await;
+        expect_progress(lab, &members, async || {
+            or(async { _ = host.ready().await }, async { _ = old_events.recv().await }).await;
+        })
+        .await;
+    });
+}
+
+/// A `select!` loop that ignores the end of its streams.
+pub fn streams_of_a_stopped_node_let_other_nodes_run<A: Adapter>(adapter: &A) {
+    run(adapter, "streams_of_a_stopped_node_let_other_nodes_run", async |lab| {
+        let members = lab.cluster(&["host", "peer"]).await;
+        let old = lab.start("old").await;
+        let mut topic = subscribe(lab, &old);
+        let mut watch = lab.handle(&old).watch_members();
+        lab.abort(old).await;
+        expect_progress(lab, &members, async || {
+            or(async { _ = topic.recv().await }, async { _ = watch.recv().await }).await;
+        })
+        .await;
+    });
+}
+
+/// A supervisor that keeps asking why a node has stopped, or keeps trying to leave.
+pub fn calls_of_a_stopped_node_let_other_nodes_run<A: Adapter>(adapter: &A) {
+    run(adapter, "calls_of_a_stopped_node_let_other_nodes_run", async |lab| {
+        let members = lab.cluster(&["host", "peer"]).await;
+        let old = lab.start("old").await;
+        let handle = lab.handle(&old).clone();
+        lab.shutdown(old).await;
+        expect_progress(lab, &members, async || or(async { _ = handle.closed().await }, handle.leave()).await).await;
+    });
+}
+
 /// The opposite fault: a program that polls without waiting must not mistake a yield for an empty queue.
 pub fn polling_without_waiting_drains_a_backlog_while_the_node_is_starved<A: Adapter>(adapter: &A) {
     run(adapter, "polling_without_waiting_drains_a_backlog_while_the_node_is_starved", async |lab| {
@@ -117,6 +186,25 @@ pub fn polling_without_waiting_drains_a_backlog_while_the_node_is_starved<A: Ada
             let published = now_or_never(lab.handle(&members[0]).publish_waiting(Class::Normal, b"other", &b""[..]));
             assert!(published.is_some(), "{}: publishing had to wait after {item} messages", lab.title());
         }
+    });
+}
+
+/// The same applies after the node has stopped.
+pub fn polling_without_waiting_drains_the_backlog_of_a_stopped_node<A: Adapter>(adapter: &A) {
+    run(adapter, "polling_without_waiting_drains_the_backlog_of_a_stopped_node", async |lab| {
+        let mut members = lab.cluster(&["host", "peer"]).await;
+        let mut topic = subscribe(lab, &members[0]);
+        publish_backlog(lab, &members).await;
+        lab.abort(members.swap_remove(0)).await;
+
+        for item in 0..ITEMS {
+            if item < 40 {
+                thread::sleep(WORK);
+            }
+            let message = now_or_never(topic.recv()).flatten();
+            assert!(message.is_some(), "{}: the backlog ended after {item} of {ITEMS} messages", lab.title());
+        }
+        assert!(matches!(now_or_never(topic.recv()), Some(None)));
     });
 }
 

@@ -1,15 +1,11 @@
 //! Shutdowns that are cancelled, or that come after the executor has stopped.
 
-use std::time::Duration;
-
 use futures_lite::future::{block_on, poll_once, zip};
 use gossip_core::kv::Scope;
 
+use super::SHORT;
 use crate::adapter::Adapter;
 use crate::lab::{Lab, Member, run};
-
-/// The timeout of calls that can only time out.
-const SHORT: Duration = Duration::from_millis(100);
 
 /// A shutdown that loses a `select!` still stops the node.
 pub fn a_cancelled_shutdown_stops_the_node<A: Adapter>(adapter: &A) {
