@@ -83,6 +83,7 @@ mod task_defaults;
 mod task_results;
 mod tasks;
 mod text_and_bytes;
+mod thread_limit;
 mod top;
 mod topic_filters;
 mod trust;

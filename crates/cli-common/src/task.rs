@@ -1,8 +1,10 @@
-//! Boxed tasks: tokio's code is compiled once for each result type, not once for each future.
+//! Tasks and threads. Tasks are boxed, so that tokio's code is compiled once for each result type, not once for each future.
 
 use std::future::Future;
 use std::pin::Pin;
 
+pub use gossip_handle::internal::has_spare_thread;
+use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 
 use crate::exit::Failure;
@@ -18,13 +20,26 @@ fn start<T: Send + 'static>(work: Work<T>) -> JoinHandle<T> {
     tokio::spawn(work)
 }
 
-/// Runs a command to completion on a new runtime.
+/// Runs `job` on a new thread, which does not delay the end of the process.
+pub fn spawn_thread<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'static) -> Result<(), Failure> {
+    std::thread::Builder::new().spawn(job).map(drop).map_err(|_| thread_limit())
+}
+
+/// Returns the failure of a command that needs a thread, and cannot start one.
+pub fn thread_limit() -> Failure {
+    Failure::failed("cannot start a thread").hint(
+        "raise the limit on processes and threads: `ulimit -u`, systemd's `TasksMax` or the container's PID limit",
+    )
+}
+
+/// Runs a command to completion on a new runtime. At the thread limit, that runtime uses only the calling thread.
 pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     // Boxed, so that tokio's code is compiled once for each result type, not once for each future.
     let work: Pin<Box<dyn Future<Output = _>>> = Box::pin(work);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
+    let runtime = Builder::new_multi_thread()
         .enable_all()
         .build()
+        .or_else(|_| Builder::new_current_thread().enable_all().build())
         .map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?;
     let result = runtime.block_on(work);
     // DNS resolution cannot be cancelled, and an unresponsive name server must not delay the exit.

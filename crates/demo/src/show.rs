@@ -31,7 +31,9 @@ impl Show {
         self.explain(&format!("\n{explanation}"));
         if io::stderr().is_terminal() {
             let bar = ProgressBar::new(1).with_style(style()).with_prefix(name);
-            bar.enable_steady_tick(Duration::from_millis(100));
+            if gossip_cli_common::task::has_spare_thread() {
+                bar.enable_steady_tick(Duration::from_millis(100));
+            }
             self.bar = Some(bar);
         }
     }

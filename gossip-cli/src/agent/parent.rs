@@ -18,8 +18,9 @@ pub(super) fn ended(watch: bool) -> impl Future<Output = ()> {
     let parent = getppid();
     let (closed, has_closed) = oneshot::channel();
     if watch && fstat(io::stdin()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo) {
-        // A thread of the runtime would delay the agent's end for as long as it reads.
-        std::thread::spawn(move || closed.send(io::copy(&mut io::stdin(), &mut io::sink())).is_ok());
+        // A thread of the runtime would delay the agent's end for as long as it reads. At the thread limit, only the
+        // parent PID is checked.
+        _ = crate::task::spawn_thread(move || closed.send(io::copy(&mut io::stdin(), &mut io::sink())).is_ok());
     }
     let adopted = async move {
         while getppid() == parent {

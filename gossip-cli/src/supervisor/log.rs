@@ -1,8 +1,9 @@
 //! The logs of agents and workers. A thread writes each one, so a reader that stalls blocks nothing else.
+//! While that thread cannot be started, callers write their lines themselves.
 
 use std::collections::VecDeque;
 use std::io::{self, Write as _};
-use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::group::POLL;
@@ -25,7 +26,6 @@ pub(crate) static STDERR: Log = Log::new(|bytes| io::stderr().write_all(bytes));
 pub(crate) struct Log {
     queue: Mutex<Queue>,
     changed: Condvar,
-    started: Once,
     sink: fn(&[u8]) -> io::Result<()>,
 }
 
@@ -36,6 +36,7 @@ struct Queue {
     dropped: usize,
     /// The start of the current write.
     since: Option<Instant>,
+    has_thread: bool,
 }
 
 impl Queue {
@@ -46,8 +47,9 @@ impl Queue {
 
 impl Log {
     const fn new(sink: fn(&[u8]) -> io::Result<()>) -> Self {
-        let queue = Mutex::new(Queue { pieces: VecDeque::new(), waiting: 0, dropped: 0, since: None });
-        Self { queue, changed: Condvar::new(), started: Once::new(), sink }
+        let queue =
+            Mutex::new(Queue { pieces: VecDeque::new(), waiting: 0, dropped: 0, since: None, has_thread: false });
+        Self { queue, changed: Condvar::new(), sink }
     }
 
     pub(crate) fn line(&'static self, text: &str) {
@@ -85,8 +87,14 @@ impl Log {
 
     /// Queues or drops the bytes. Returns the number of bytes that are ahead of them.
     fn push(&'static self, bytes: &[u8]) -> usize {
-        self.started.call_once(|| _ = std::thread::spawn(move || self.run()));
         let mut queue = self.queue();
+        queue.has_thread = queue.has_thread || crate::task::spawn_thread(move || self.run()).is_ok();
+        if !queue.has_thread {
+            drop(queue);
+            _ = (self.sink)(bytes);
+            return 0;
+        }
+
         let ahead = queue.waiting;
         if ahead >= MAX_WAITING {
             queue.dropped += bytes.len();

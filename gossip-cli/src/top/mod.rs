@@ -107,7 +107,8 @@ async fn watch(
     let mut view = View::default();
     let (to, mut keys) = mpsc::channel(16);
     // The thread waits for a key until the process ends.
-    std::thread::spawn(move || while event::read().is_ok_and(|event| to.blocking_send(event).is_ok()) {});
+    std::thread::Builder::new()
+        .spawn(move || while event::read().is_ok_and(|event| to.blocking_send(event).is_ok()) {})?;
     let mut events = subscribe(client).await;
     loop {
         terminal.draw(|frame| screen::draw(frame, &mut view))?;

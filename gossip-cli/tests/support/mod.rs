@@ -133,7 +133,7 @@ pub(crate) fn gossip_with_input(args: &[&str], input: impl AsRef<[u8]>) -> Ended
     run_to_end(command(args), input)
 }
 
-fn run_to_end(mut command: Command, input: impl AsRef<[u8]>) -> Ended {
+pub(crate) fn run_to_end(mut command: Command, input: impl AsRef<[u8]>) -> Ended {
     let mut child =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary starts");
     // The command may have ended without reading its input.

@@ -32,7 +32,7 @@ const MAX_LINE: u64 = 1 << 20;
 pub fn run(args: &MaelstromArgs) -> Result<(), Failure> {
     let (to, lines) = sync_channel(WAITING);
     let input = Lines::new(Input::file_or_stdin(Path::new("-"))?, MAX_LINE, "a message")?;
-    std::thread::spawn(move || input.map(|line| text(line?)).try_for_each(|line| to.send(line)));
+    gossip_cli_common::task::spawn_thread(move || input.map(|line| text(line?)).try_for_each(|line| to.send(line)))?;
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|error| Failure::failed(format!("cannot generate random bytes: {error}")))?;
     let (mut session, clock) = (Session::new(args, seed), Clock::new());

@@ -124,22 +124,25 @@ pub(crate) fn for_each_seed<T: Send>(
     let count = last - first + 1;
     let bar = progress_bar(count * STEPS);
     let (next, done) = (AtomicU64::new(0), Mutex::new(Vec::new()));
-    thread::scope(|scope| {
-        for _ in 0..at_once(seeds) {
-            scope.spawn(|| {
-                loop {
-                    let index = next.fetch_add(1, Ordering::Relaxed);
-                    if index >= count {
-                        return;
-                    }
-                    let result = run(first + index, &mut shown_on(&bar));
-                    if is_last(&result) {
-                        next.store(count, Ordering::Relaxed);
-                    }
-                    done.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push((index, result));
-                }
-            });
+    let run_seeds = || {
+        loop {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            if index >= count {
+                return;
+            }
+            let result = run(first + index, &mut shown_on(&bar));
+            if is_last(&result) {
+                next.store(count, Ordering::Relaxed);
+            }
+            done.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push((index, result));
         }
+    };
+    thread::scope(|scope| {
+        // At the thread limit, fewer seeds run at a time.
+        for _ in 1..at_once(seeds) {
+            _ = thread::Builder::new().spawn_scoped(scope, run_seeds);
+        }
+        run_seeds();
     });
     bar.finish_and_clear();
     let mut done = done.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);

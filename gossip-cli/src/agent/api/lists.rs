@@ -144,7 +144,7 @@ pub(super) fn with_rows<R: Json>(object: &impl Json, field: &str, rows: impl Exa
 
 /// Runs a synchronous job on `count` items. If it is long, the runtime's other tasks move to another thread meanwhile.
 pub(super) fn run_blocking_if_many<R>(count: usize, job: impl FnOnce() -> R) -> R {
-    if count >= MANY_ITEMS { tokio::task::block_in_place(job) } else { job() }
+    if count >= MANY_ITEMS { crate::agent::blocking::block_in_place(job) } else { job() }
 }
 
 #[cfg(test)]

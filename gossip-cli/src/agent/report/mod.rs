@@ -44,7 +44,7 @@ impl Recorder {
             if saved.elapsed() >= SAVE_EVERY {
                 saved = Instant::now();
                 let recorder = self.clone();
-                _ = tokio::task::spawn_blocking(move || recorder.save()).await;
+                super::blocking::unblock(move || recorder.save()).await;
             }
             if tokio::time::timeout(SAMPLE_EVERY, self.mesh.stopped()).await.is_ok() {
                 return;

@@ -93,6 +93,11 @@ async fn converse(mesh: Arc<Mesh>, args: &McpArgs) -> Result<(), Failure> {
 
     mesh.submitted.start().await;
 
+    // tokio's standard input and output panic if they cannot start a thread.
+    if !crate::task::has_spare_thread() {
+        return Err(crate::task::thread_limit());
+    }
+
     let calls = Arc::clone(&mesh.calls);
     let observed = Arc::<Observed>::default();
     let outcome = match mesh.serve(Stdio::new(Arc::clone(&calls), Arc::clone(&observed))).await {

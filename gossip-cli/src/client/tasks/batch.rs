@@ -113,10 +113,10 @@ async fn read(client: &Client, file: &Path) -> Result<mpsc::Receiver<Line>, Fail
         checked.map_err(|failure| failure.suffixed("; nothing was submitted").hint(&hint))?;
     }
     let (to, lines) = mpsc::channel(256);
-    std::thread::spawn(move || match Lines::new(input, max, what) {
+    task::spawn_thread(move || match Lines::new(input, max, what) {
         Ok(mut lines) => _ = lines.try_for_each(|line| to.blocking_send(line.map_err(|failure| failure.hint(&hint)))),
         Err(failure) => _ = to.blocking_send(Err(failure)),
-    });
+    })?;
     Ok(lines)
 }
 

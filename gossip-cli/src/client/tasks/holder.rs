@@ -62,7 +62,7 @@ async fn hold(client: &Client, socket: &Path, args: &TakeArgs) -> Result<(), Fai
     let held = Held::at(socket)?;
     let Offer { mut reservation, run } = tokio::select! {
         offer = timeout(args.timeout, find(client, args)) => offer.map_err(|_| no_task())??,
-        () = end_of_command() => return Ok(()),
+        ended = end_of_command() => return ended,
     };
 
     let task = HeldTask { run: run.typed, max_result: reservation.max_result };
@@ -92,10 +92,11 @@ async fn find(client: &Client, args: &TakeArgs) -> Result<Offer, Failure> {
 }
 
 /// Waits until the command that started this holder has ended, however it did.
-async fn end_of_command() {
+async fn end_of_command() -> Result<(), Failure> {
     let (closed, has_closed) = oneshot::channel();
-    std::thread::spawn(move || closed.send(io::copy(&mut io::stdin(), &mut io::sink())).is_ok());
+    crate::task::spawn_thread(move || closed.send(io::copy(&mut io::stdin(), &mut io::sink())).is_ok())?;
     _ = has_closed.await;
+    Ok(())
 }
 
 /// Whether a file was neither removed nor replaced.

@@ -56,7 +56,9 @@ pub(in crate::client) async fn submit(client: Client, args: &SubmitArgs, json: b
 /// Waits for the end of a task, and prints its output. A failure names the task.
 pub(super) async fn wait(client: Client, id: &str, reconnect: Duration, json: bool) -> Result<(), Failure> {
     let bar = ProgressBar::new_spinner().with_style(style("{spinner} {elapsed} {wide_msg}"));
-    bar.enable_steady_tick(Duration::from_millis(100));
+    if !bar.is_hidden() && crate::task::has_spare_thread() {
+        bar.enable_steady_tick(Duration::from_millis(100));
+    }
     let link = Link::new(client, reconnect, bar);
     let mut interrupt = Interrupt::catch()?;
     let mut printed = Printed::new(stdout().is_terminal());

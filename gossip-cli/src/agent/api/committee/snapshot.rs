@@ -10,6 +10,7 @@ use crate::agent::api::http::pipe::pipe;
 use crate::agent::api::http::request::Body;
 use crate::agent::api::names::{member_named, names_of};
 use crate::agent::api::state::State;
+use crate::agent::blocking::unblock;
 
 /// Length of the pieces in which a snapshot is sent.
 const PIECE: usize = 256 << 10;
@@ -19,8 +20,8 @@ pub(crate) async fn save(state: &State, force: bool) -> Result<Answer, ApiError>
     let snapshot = if force { state.mesh.force_save_snapshot().await? } else { state.mesh.save_snapshot().await? };
     let is_partial = snapshot.is_partial;
     let is_confirmed = snapshot.committee.as_ref().is_none_or(|committee| committee.is_confirmed);
-    let encoded = tokio::task::spawn_blocking(move || snapshot.to_bytes()).await;
-    let mut rest = Bytes::from(encoded.map_err(|_| ApiError::failed("the snapshot could not be encoded"))?);
+    let encoded = unblock(move || snapshot.to_bytes()).await;
+    let mut rest = Bytes::from(encoded.ok_or_else(|| ApiError::failed("the snapshot could not be encoded"))?);
 
     let (sender, pieces) = pipe(1);
     crate::task::spawn(async move {
@@ -38,8 +39,8 @@ pub(crate) async fn restore(
     let turn = state.uploads.admit_snapshot().await?;
     body.enable_stall_timeout();
     let bytes = body.read(None, |max| Some(too_long(max))).await?;
-    let read = tokio::task::spawn_blocking(move || Snapshot::from_bytes(&bytes)).await;
-    let read = read.map_err(|_| ApiError::failed("the snapshot could not be read"))?;
+    let read = unblock(move || Snapshot::from_bytes(&bytes)).await;
+    let read = read.ok_or_else(|| ApiError::failed("the snapshot could not be read"))?;
     let snapshot = read.map_err(|error| ApiError::input(format!("nothing was restored: {error}")))?;
     if snapshot.committee.is_none() && !request.seat.is_empty() {
         return Err(ApiError::input("nothing was restored: seats were specified, but the snapshot has no committee"));
