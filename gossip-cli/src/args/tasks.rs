@@ -170,7 +170,7 @@ pub(crate) struct SubmitArgs {
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) expires: Option<Duration>,
     /// Deduplicate submissions to this agent by this key, so that the command is safe to retry. Reusing a key with a
-    /// different skill or input is an error
+    /// different skill, input or routing is an error
     #[arg(long, value_name = "KEY", conflicts_with = "each_line")]
     pub(crate) idempotency_key: Option<String>,
 }

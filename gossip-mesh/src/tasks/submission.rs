@@ -84,7 +84,7 @@ impl Submission {
 
     /// Makes the submission safe to retry, using a key of 1 to 128 bytes. While this member remembers a task with that
     /// key, it returns that task: see [`Submitted::is_duplicate`](super::Submitted::is_duplicate). Reusing the key for
-    /// another skill or input is a [conflict](crate::ErrorKind::Conflict). With [`Self::once`] the key applies
+    /// another skill, input or needs is a [conflict](crate::ErrorKind::Conflict). With [`Self::once`] the key applies
     /// cluster-wide, among tasks with the same skill and needs.
     ///
     /// In a member's first six seconds, the submission waits until its earlier tasks have been recovered from their

@@ -94,3 +94,18 @@ fn a_returned_task_of_another_member_can_be_awaited() {
         Ok(())
     });
 }
+
+#[test]
+fn entries_after_a_rejected_one_say_where_the_batch_stopped() {
+    Network::run(1, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let keyed = |route: &str| Submission::new("backup", "").routing_key(route).idempotency_key("monday");
+        let mut results = a.enqueue_all([keyed("u1"), keyed("u2"), Submission::new("backup", "")]).await;
+
+        let first = results.remove(0)?.id().to_string();
+        let errors: Vec<_> = results.into_iter().filter_map(Result::err).map(|error| error.message).collect();
+        assert!(errors[0].contains(&first), "{errors:?}");
+        assert_eq!(errors[1], "not submitted, because the batch stopped at index 1");
+        Ok(())
+    });
+}

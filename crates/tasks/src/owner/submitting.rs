@@ -55,8 +55,11 @@ impl Tasks {
         mut extras: Extras,
     ) -> Result<TaskId, SubmitError> {
         if let Some(id) = self.earlier_task(&task, &extras) {
-            let is_same =
-                |earlier: &Record| earlier.task.skill == task.skill && earlier.extras.is_key_bound_to(&task.payload);
+            let is_same = |earlier: &Record| {
+                earlier.task.skill == task.skill
+                    && earlier.extras.is_key_bound_to(&task.payload)
+                    && canonical_needs(&earlier.extras) == canonical_needs(&extras)
+            };
             if !self.get_or_receipt(id).is_none_or(is_same) {
                 return Err(SubmitError::KeyInUse { by: id });
             }
@@ -201,13 +204,18 @@ impl Tasks {
     /// must start at most once in the cluster, it may also be a replica of a task from another origin with the same
     /// skill and needs.
     pub fn earlier_task(&self, task: &Task, extras: &Extras) -> Option<TaskId> {
-        self.duplicate_of(extras).or_else(|| {
+        let in_cluster = || {
             let key = cluster_key_with_needs(task, extras)?;
             let with_key = self.store.all_with_idempotency_key(extras.idempotency_key()?);
             // Prefer a task that was not itself rejected as a duplicate.
             let same = with_key.filter(|id| self.cluster_key_with_needs(*id) == Some(key));
             same.min_by_key(|id| self.store.get(*id).is_some_and(|record| record.has_ended() && record.starts == 0))
-        })
+        };
+        let Some(local) = self.duplicate_of(extras) else { return in_cluster() };
+
+        // A local task with other needs is only a conflict if the cluster has no task with these needs.
+        let has_same_scope = self.cluster_key_with_needs(local) == cluster_key_with_needs(task, extras);
+        if has_same_scope { Some(local) } else { in_cluster().or(Some(local)) }
     }
 
     /// Returns the hash of a task's skill and idempotency key, if that key applies cluster-wide.
@@ -302,6 +310,11 @@ fn cluster_key(task: &Task, extras: &Extras) -> Option<u128> {
 
 fn cluster_key_with_needs(task: &Task, extras: &Extras) -> Option<u128> {
     let key = cluster_key(task, extras)?.to_le_bytes();
+    Some(SipHasher24::new_with_key(&key).hash(canonical_needs(extras).as_bytes()).as_u128())
+}
+
+/// Returns only the needs, in an encoding that does not depend on the order of the additional skills.
+fn canonical_needs(extras: &Extras) -> Extras {
     let mut needs = extras.needs().unwrap_or_default();
     needs.skills.sort();
     needs.skills.dedup();
@@ -309,5 +322,5 @@ fn cluster_key_with_needs(task: &Task, extras: &Extras) -> Option<u128> {
     let mut canonical = Extras::default();
     // Needs from a faulty peer may exceed a limit, in which case they are ignored.
     _ = canonical.set_needs(&needs);
-    Some(SipHasher24::new_with_key(&key).hash(canonical.as_bytes()).as_u128())
+    canonical
 }
