@@ -87,6 +87,7 @@ impl Tasks {
         let origin = origins
             .chain(members)
             .chain(self.lookups.origins.iter().copied())
+            .chain(self.store.archive.origin_from(partial.lowest_origin()))
             .find(|it| partial.may_have_origin(*it))?;
         Some(TaskId { origin: Identity::new(origin, generation), ..partial })
     }

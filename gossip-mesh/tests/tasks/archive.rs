@@ -151,3 +151,69 @@ fn a_failed_write_is_reported_and_stops_no_task() {
         Ok(())
     });
 }
+
+#[test]
+fn results_survive_the_replacement_of_every_member() {
+    for len in [LEN, 50_000] {
+        let folder = tempfile::tempdir().unwrap();
+        Network::run(1, async |net| {
+            let mut members = Vec::new();
+            for name in ["a", "b", "c"] {
+                members.push(start(&net, name, folder.path(), QUOTA).await?);
+            }
+            net.sleep(10 * S).await;
+            let ids = fill(&members[0], 24, len).await?;
+
+            for name in ["d", "e", "f"] {
+                members.push(start(&net, name, folder.path(), QUOTA).await?);
+                net.sleep(10 * S).await;
+                let owed = members.remove(0).leave_for_good().await;
+                assert!(owed.is_empty(), "{owed:?}");
+            }
+            assert_eq!(available(&members[2], &ids, len).await, [true; 24]);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_drain_reports_archived_results_unless_a_member_with_a_disk_has_them() {
+    for has_disk in [true, false] {
+        let folder = tempfile::tempdir().unwrap();
+        Network::run(1, async |net| {
+            let a = start(&net, "a", folder.path(), QUOTA).await?;
+            let ids = fill(&a, 12, LEN).await?;
+            let limits = TasksConfig { max_bytes: 1_000_000, ..TasksConfig::default() };
+            let b = if has_disk {
+                start(&net, "b", folder.path(), QUOTA).await?
+            } else {
+                net.member("b").task_limits(limits).start().await?
+            };
+            net.sleep(10 * S).await;
+
+            let owed = a.drain().await;
+            assert_eq!(owed.is_empty(), has_disk, "{owed:?}");
+            assert_eq!(available(&b, &ids, LEN).await == [true; 12], has_disk);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_restart_sends_no_archived_results_that_a_replica_already_has() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(1, async |net| {
+        let a = start(&net, "a", folder.path(), QUOTA).await?;
+        let _b = start(&net, "b", folder.path(), QUOTA).await?;
+        net.sleep(10 * S).await;
+        let ids = fill(&a, 12, LEN).await?;
+        let c = start(&net, "c", folder.path(), QUOTA).await?;
+        net.sleep(10 * S).await;
+
+        assert!(a.drain().await.is_empty());
+        let queue = c.task_queue();
+        assert!(queue.load(queue.find(&ids[0]).unwrap()).await?.is_none());
+        assert_eq!(available(&c, &ids, LEN).await, [true; 12]);
+        Ok(())
+    });
+}

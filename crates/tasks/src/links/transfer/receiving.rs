@@ -71,6 +71,7 @@ impl Tasks {
         self.transfers.incoming.remove(&from.id);
         let known = begin.subject.and_then(|(id, digest)| self.known_body(id, digest, begin.body));
         let reply = match (&known, begin.subject) {
+            (_, Some((id, Some(_)))) if self.has_archived_result(id) => Reply::Complete,
             _ if begin.head > MAX_HEAD || known.is_none() && begin.body > self.max_body_len() => Reply::Never,
             (Some(_), _) => Reply::SendHead,
             (_, Some((id, Some(_)))) if self.reserve_for_report(id, begin.body) => Reply::SendAll,

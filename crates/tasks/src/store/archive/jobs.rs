@@ -163,7 +163,9 @@ impl Tasks {
         if is_durable {
             self.store.archive.add_file(file, charge, Moment::new(started_at), &current);
             self.store.enforce_quota(self.now);
+            current.iter().for_each(|(_, listed)| self.hand_off_archived(listed.id));
         } else {
+            current.iter().for_each(|(_, listed)| self.store.archive.remove(listed.id));
             self.store.record_dropped_results(self.now, current.len());
         }
     }

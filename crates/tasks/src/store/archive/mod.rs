@@ -5,6 +5,7 @@
 //!
 //! Until its file is durable, a record stays in the task journal, so a crash cannot lose it.
 
+mod handoff;
 mod jobs;
 mod listing;
 mod reading;
@@ -12,7 +13,7 @@ mod reading;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use gossip_core::{Instant, NodeId};
+use gossip_core::{Identity, Instant, NodeId};
 
 pub use self::jobs::ArchiveJob;
 use self::jobs::InFlight;
@@ -53,7 +54,11 @@ pub(crate) struct Archive {
     /// The evicted records whose file is not durable yet.
     unwritten: BTreeMap<TaskId, Unwritten>,
     unwritten_bytes: usize,
-    /// The records that peers have requested.
+    /// The other members that are known to have a record.
+    holders: BTreeMap<TaskId, Vec<Identity>>,
+    /// The copies that members have rejected during the drain.
+    refusals: BTreeSet<(TaskId, NodeId)>,
+    /// The records that are queued for each peer.
     requests: BTreeMap<NodeId, Requests>,
     in_flight: Option<InFlight>,
     /// Reads and writes take turns, so that neither starves.
@@ -99,7 +104,18 @@ impl Archive {
     /// Forgets a task that has returned to memory, where its outcome may change.
     pub(super) fn remove(&mut self, id: TaskId) {
         self.entries.remove(&id);
+        self.holders.remove(&id);
         self.remove_unwritten(id);
+    }
+
+    fn fits_quota(&self, record: &Record) -> bool {
+        charge(record.body_len()) <= self.quota
+    }
+
+    /// Returns the first origin of an archived task that is not less than `lowest`.
+    pub(crate) fn origin_from(&self, lowest: NodeId) -> Option<NodeId> {
+        let first = TaskId { origin: Identity::new(lowest, 0), number: 0 };
+        self.entries.range(first..).next().map(|(id, _)| id.origin.id)
     }
 
     fn remove_unwritten(&mut self, id: TaskId) {
@@ -137,7 +153,7 @@ impl Archive {
         for id in file.ids {
             if let Some(entry) = self.entries.get(&id).filter(|entry| entry.location.file == number) {
                 dropped += usize::from(entry.expires_at > now);
-                self.entries.remove(&id);
+                self.remove(id);
             }
         }
         dropped
@@ -162,13 +178,16 @@ impl Store {
         let has_capacity = self.archive.unwritten_bytes < MIN_BACKLOG_BYTES.max(self.max_bytes / 2);
         let is_archivable = |record: &&Record| {
             // Restored records exceed the backlog's limit if the memory limit was lowered.
-            (has_capacity || record.is_from_disk) && charge(record.body_len()) <= self.archive.quota
+            (has_capacity || record.is_from_disk) && self.archive.fits_quota(record)
         };
         let record = self.get(id).filter(is_archivable).cloned();
         let was_unsaved = self.unsaved_ids.as_ref().is_some_and(|unsaved| unsaved.contains(&id));
         self.delete_ended(now, id);
 
         let Some(record) = record else { return false };
+        let keepers = self.logs.get(&id.origin).into_iter().flat_map(|log| &log.other_keepers);
+        let holders = keepers.enumerate().filter(|(index, _)| record.synced.contains(*index));
+        self.archive.holders.insert(id, holders.map(|(_, keeper)| *keeper).collect());
         self.archive.unwritten_bytes += record.size();
         self.archive.unwritten.insert(id, Unwritten { record, is_in_flight: false });
         if let Some(unsaved) = self.unsaved_ids.as_mut().filter(|_| !was_unsaved) {

@@ -18,7 +18,22 @@ use crate::wire::{Message, Reader, SavedEntry};
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     queued: BTreeSet<TaskId>,
+    /// The records that this member [hands off](super::handoff), each with whether it is already safe. The others
+    /// are sent first.
+    pub(super) handoff: BTreeSet<(bool, TaskId)>,
     last_sent: Option<TaskId>,
+}
+
+impl Requests {
+    fn first(&self) -> Option<TaskId> {
+        self.queued.first().copied().or_else(|| self.handoff.first().map(|(_, id)| *id))
+    }
+
+    fn remove_first(&mut self) {
+        if self.queued.pop_first().is_none() {
+            self.handoff.pop_first();
+        }
+    }
 }
 
 impl Tasks {
@@ -56,7 +71,7 @@ impl Tasks {
     /// Returns a peer that is ready for a record, and the task that it has requested.
     pub(super) fn next_requester(&self) -> Option<(NodeId, TaskId)> {
         self.store.archive.requests.iter().find_map(|(peer, requests)| {
-            let id = *requests.queued.first()?;
+            let id = requests.first()?;
             requests.last_sent.is_none_or(|last| !self.transfers.is_copying(last)).then_some((*peer, id))
         })
     }
@@ -64,7 +79,7 @@ impl Tasks {
     pub(super) fn start_read(&mut self, now: Instant) -> Option<ArchiveJob> {
         while let Some((peer, id)) = self.next_requester() {
             let requests = self.store.archive.requests.get_mut(&peer)?;
-            requests.queued.remove(&id);
+            requests.remove_first();
             requests.last_sent = Some(id);
             if let Some(location) = self.archive_location(id) {
                 self.store.archive.in_flight = Some(InFlight::Read { peer, id });
