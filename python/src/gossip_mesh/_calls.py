@@ -5,12 +5,13 @@
 
 import inspect
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import timedelta
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypedDict, TypeVar, cast, overload
 from uuid import UUID
 
+from ._identity import Path, look_up, path_of
 from ._signature import Signature, encode_arguments
 from ._values import Json, millis
 from .errors import InvalidInput
@@ -29,6 +30,8 @@ Parts = Iterator[T] | AsyncIterable[T] | Awaitable[Iterator[T] | AsyncIterable[T
 _DECLARATION = "__gossip_worker__"
 # The default if the caller waits for the result, and so sees a failure. Other tasks get the agent's default of ten.
 _RETRIES_IF_AWAITED = 2
+# Where each skill was declared. Unlike references, paths follow a reload and keep no function alive.
+_declared_at: dict[str, set[Path]] = {}
 
 
 class TaskOptions(TypedDict, total=False):
@@ -85,7 +88,10 @@ def worker(skill: Any = None, /, *, slots: int = 1, max_load: int | None = None,
     check_options(defaults, are_shared=True)
 
     def declare(function: F) -> F:
-        setattr(function, _DECLARATION, Declaration(skill_names(skill or _name(function)), slots, max_load, defaults))
+        skills = skill_names(skill or _name(function))
+        setattr(function, _DECLARATION, Declaration(skills, slots, max_load, defaults))
+        for name in skills:
+            _declared_at.setdefault(name, set()).add(path_of(function))
         return function
 
     return declare
@@ -95,6 +101,12 @@ def declaration_of(function: object) -> Declaration | None:
     # A plain `getattr` would trigger evaluation of a module's lazy objects.
     found = inspect.getattr_static(function, _DECLARATION, None)
     return found if isinstance(found, Declaration) else None
+
+
+def declared_with(skills: list[str]) -> list[tuple[Callable[..., Any], Declaration]]:
+    """The functions of all imported modules that were declared with any of these skills."""
+    paths = sorted({path for skill in skills for path in _declared_at.get(skill, set()).copy()})
+    return [(it, declaration) for it in map(look_up, paths) if (declaration := declaration_of(it))]
 
 
 def declared_in(source: ModuleType | Callable[..., Any]) -> list[tuple[Callable[..., Any], Declaration]]:
@@ -140,12 +152,6 @@ class Target:
         if declaration := declaration_of(skill):
             return cls(declaration.skills, skill, Signature(skill), declaration.options)
         return cls([_name(skill)], skill, Signature(skill))
-
-    def as_registered(self, registrations: list[list[str]]) -> "Target":
-        """Selects the skills under which the function is registered, because its name may belong to another one."""
-        if not registrations or any(set(self.skills) & set(it) for it in registrations):
-            return self
-        return replace(self, skills=registrations[0])
 
     @property
     def result_kind(self) -> Any:

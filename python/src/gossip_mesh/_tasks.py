@@ -10,11 +10,12 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._batch import Batch
-from ._calls import Call, Parts, Skills, Target, TaskOptions, check_options, has_state
+from ._calls import Call, Parts, Skills, Target, TaskOptions, check_options
 from ._collector import Collector
 from ._handle import Task
 from ._http import Client
 from ._kinds import reader
+from ._selection import select_skills
 from ._signature import encode_arguments
 from ._submitter import Submitter
 from ._ticket import Ticket
@@ -41,11 +42,7 @@ class Tasks(Workers):
 
     def _target(self, skill: Skill) -> Target:
         target = skill.target if isinstance(skill, Call) else Target.of(skill)
-        registrations = self._skills_of(target.function) if target.function else []
-        if target.function and has_state(target.function) and not registrations:
-            hint = "a worker would use its own state: pass the skill name to allow that, or the state as an argument"
-            raise InvalidInput(f"{target.function!r} has state of its own, which is not sent to workers", hint)
-        return target.as_registered(registrations)
+        return select_skills(target, target.function, self._offers()) if target.function else target
 
     def _prepare(
         self, skill: Skill, value: object, kind: object, options: TaskOptions, *, is_awaited: bool = True

@@ -12,6 +12,7 @@ from ._http import Client, log
 from ._loops import in_service, start_service
 from ._pool import Pool
 from ._run import Function
+from ._selection import Offer
 from ._session import Session
 from ._worker import Worker
 from .errors import InvalidInput
@@ -80,6 +81,5 @@ class Workers(Session):
         await in_service(worker.finished)
         self._workers.pop(worker).cancel()
 
-    def _skills_of(self, function: Callable[..., Any]) -> list[list[str]]:
-        """The skills of each registration of a function."""
-        return [it.skills for it in self._workers.copy() if it.function.call == function]
+    def _offers(self) -> list[Offer]:
+        return [(it.function.call, it.skills) for it in self._workers.copy() if not it.is_retired]
