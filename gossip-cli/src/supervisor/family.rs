@@ -1,8 +1,8 @@
 //! Finds the process groups that a command has started, for example through `timeout`, `setsid` or job control.
 //!
 //! A process belongs to a command if it has inherited the command's [`MARK`]. A process without any mark belongs to it
-//! if its parent does and both are in one session, which covers `env -i`. Systems without `/proc` have only the
-//! command's own group.
+//! if its parent does, which covers `env -i`. A daemon therefore opts out by dropping the mark and detaching from its
+//! parent. Systems without `/proc` have only the command's own group.
 
 use std::fs;
 
@@ -50,9 +50,7 @@ impl Family {
 
         loop {
             let members: Vec<&Listed> = all.iter().filter(|process| self.contains(process.group)).collect();
-            let has_member_parent = |child: &Listed| {
-                members.iter().any(|member| member.pid == child.parent && member.session == child.session)
-            };
+            let has_member_parent = |child: &Listed| members.iter().any(|member| member.pid == child.parent);
             match unmarked.iter().find(|process| !self.contains(process.group) && has_member_parent(process)) {
                 Some(child) => self.others.push(child.group),
                 None => return,

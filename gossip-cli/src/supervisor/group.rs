@@ -54,7 +54,6 @@ pub(super) struct Listed {
     pub(super) pid: i32,
     pub(super) parent: i32,
     pub(super) group: Group,
-    pub(super) session: i32,
     /// The state as `ps` shows it.
     state: char,
 }
@@ -68,6 +67,6 @@ pub(super) fn processes() -> impl Iterator<Item = Listed> {
         let mut fields = str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?.split_whitespace();
         let state = fields.next()?.chars().next()?;
         let mut number = || fields.next()?.parse::<i32>().ok();
-        Some(Listed { pid, parent: number()?, group: Group(Pid::from_raw(number()?)), session: number()?, state })
+        Some(Listed { pid, parent: number()?, group: Group(Pid::from_raw(number()?)), state })
     })
 }

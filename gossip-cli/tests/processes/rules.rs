@@ -93,6 +93,7 @@ const SCATTERED: &str = r#"note='trap "" TERM; echo $$ > $0; exec sleep 600'
     timeout 1h sh -c "$note" group &
     setsid -f sh -c "$note" session
     env -i PATH="$PATH" timeout 1h sh -c "$note" unmarked &
+    env -i PATH="$PATH" setsid sh -c "$note" child &
     env -u GOSSIP_RUN setsid -f sh -c "$note" daemon
     wait"#;
 
@@ -102,13 +103,13 @@ fn a_forced_stop_ends_every_group_before_the_lock_or_task_is_released() {
         for_each(WRAPPERS, |user| {
             let mut trial = Trial::new(user, SCATTERED);
             trial.start("exec sh run");
-            let children = ["group", "session", "unmarked", "daemon"].map(|file| trial.pid(file));
+            let children = ["group", "session", "unmarked", "child", "daemon"].map(|file| trial.pid(file));
             trial.signal(signal);
             match user {
                 User::Work => until("the end", || trial.get("/v1/tasks")["tasks"][0]["state"] != "running"),
                 _ => trial.wait_for_end("failed"),
             }
-            assert_eq!(children.map(|child| state(child).is_some()), [false, false, false, true], "{signal}");
+            assert_eq!(children.map(|child| state(child).is_some()), [false, false, false, false, true], "{signal}");
         });
     }
 }
