@@ -80,6 +80,9 @@ fn two_committees_halt_until_the_advice_of_status_is_followed() {
         for command in [&["lock", "l", "--", "true"][..], &["set", "--agreed", "config", "new"]] {
             agent.run(command).refused(1, &["second committee", "gossip status"]);
         }
+        let shown = agent.run(&["committee"]);
+        assert_eq!(shown.code, 4);
+        assert!(shown.stderr.contains("is halted") && !shown.stderr.contains("may still fail"), "{}", shown.stderr);
     }
 
     let snapshot = site.arg("kept.snapshot");
@@ -88,6 +91,7 @@ fn two_committees_halt_until_the_advice_of_status_is_followed() {
     for agent in &agents {
         agent.run(&["lock", "l", "--", "true"]).ok();
         assert_eq!(agent.ask(&["get", "--agreed", "config"])["value"], "kept");
+        assert_eq!(agent.ask(&["committee"])["halted"], false);
     }
 }
 

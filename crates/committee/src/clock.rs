@@ -90,6 +90,7 @@ impl<M: Machine> Committee<M> {
         if !std::mem::replace(&mut self.clock.is_started, true) {
             self.clock.reset(now, self.moment().clock);
             self.resume_restore(now);
+            self.resume_rivals(now);
         }
     }
 }

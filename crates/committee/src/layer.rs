@@ -115,6 +115,7 @@ impl<M: Machine> Committee<M> {
         self.yield_to_restored(now);
         self.review_majority(node, now);
         self.review_rivals(node, now);
+        self.review_halt_reports(now);
         self.review_history(node);
         self.review_census(node, now);
         self.update_mode(node, now);

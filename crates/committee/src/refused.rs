@@ -28,7 +28,7 @@ pub enum Refused {
     PartialView,
     /// At most half of the cluster's known members are alive, so the others may have a committee or bootstrap one.
     NoMajority,
-    /// The cluster has a second committee, so this seat is [halted](crate::Committee::is_halted).
+    /// The cluster has a second committee, so this member's is [halted](crate::Committee::is_halted).
     SecondCommittee,
 }
 

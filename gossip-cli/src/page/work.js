@@ -92,12 +92,12 @@ function noteSeats({ members }) {
   lastSeats = seats;
 }
 
-/** @param {{members: {name: string, seat: boolean, live: boolean}[], spare: number | null}} committee */
-function committeeInWords({ members, spare }) {
+/** @param {{members: {name: string, seat: boolean, live: boolean}[], spare: number | null, halted: boolean}} committee */
+function committeeInWords({ members, spare, halted }) {
   const seats = members.filter(({ seat }) => seat).sort((a, b) => Number(a.live) - Number(b.live) || order(a.name, b.name));
   const names = seats.map((seat) => `${shown(seat.name, 40)}${seat.live ? "" : " (unavailable)"}`);
   const margin = spare === null ? "this agent cannot reach a quorum" : `${spare} more may fail`;
-  return `The committee has ${count(seats.length, "seat")}: ${names.join(", ")}; ${margin}`;
+  return `The committee has ${count(seats.length, "seat")}: ${names.join(", ")}; ${halted ? "halted by a second committee" : margin}`;
 }
 
 /**

@@ -124,6 +124,7 @@ impl Work {
         let mut seats: Vec<_> = committee.members.iter().filter(|member| member.seat).collect();
         seats.sort_by_key(|seat| (seat.live, &seat.name));
         let margin = match committee.spare {
+            _ if committee.halted => "halted by a second committee".into(),
             Some(spare) => format!("{spare} more may fail"),
             None => "this agent cannot reach a majority".into(),
         };

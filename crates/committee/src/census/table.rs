@@ -13,6 +13,8 @@ pub(crate) const NO_VOTE: u64 = u64::MAX - 1;
 pub(crate) const FAILING_DISK: u64 = u64::MAX - 2;
 /// Sentinel height: the responder can vote.
 pub(crate) const VOTING: u64 = u64::MAX - 3;
+/// Sentinel height: the responder is halted by a second committee. It is sent in addition to [`VOTING`].
+pub(crate) const HALTED: u64 = u64::MAX - 4;
 
 /// Delay before the first query. It doubles after each query, up to the maximum.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);

@@ -20,6 +20,7 @@ use self::founding::Founding;
 use self::majority::Majority;
 use self::notice::Notice;
 use self::rivals::Rivals;
+use self::rivals::reports::HaltReports;
 
 /// Number of unanswered requests to all seats after which a member drops an outdated state.
 const MAX_UNANSWERED_HEARTBEATS: u8 = 4;
@@ -32,6 +33,7 @@ pub(crate) struct Discovery {
     founding: Founding,
     majority: Majority,
     rivals: Rivals,
+    halt_reports: HaltReports,
     /// Number of heartbeats without a response from a seat while the key-value store contradicts the local state.
     unanswered: u8,
     /// The committee and height of the last dropped state. Installing an older state could revive a former vote.
@@ -57,11 +59,6 @@ impl Discovery {
         self.dropped.filter(|(dropped, _)| *dropped == committee).map_or(0, |(_, height)| height)
     }
 
-    /// Returns when a second committee was detected, and its members.
-    pub(crate) fn rival(&self) -> Option<(Instant, Vec<NodeId>)> {
-        self.rivals.report()
-    }
-
     /// Returns another committee whose notice may be overwritten.
     pub(crate) fn refuted_committee(&self) -> Option<u64> {
         self.rivals.refuted()
@@ -77,7 +74,7 @@ impl Discovery {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.founding.due.into_iter().chain(self.rivals.poll_timeout()).min()
+        [self.founding.due, self.rivals.poll_timeout(), self.halt_reports.query_at].into_iter().flatten().min()
     }
 }
 
@@ -158,6 +155,7 @@ impl<M: Machine> Committee<M> {
         self.discovery.dropped = Some((self.wire_id(), self.moment().height));
         self.state = None;
         self.log_generation = None;
+        self.discovery.rivals = Rivals::default();
         self.revision += 1;
         self.history = History::default();
         self.log.stall.forget_reports();
@@ -173,6 +171,7 @@ impl<M: Machine> Committee<M> {
         self.source = Default::default();
         self.outbox.abandon();
         self.census.clear();
+        self.discovery.halt_reports = HaltReports::default();
         self.log.stall.forget_reports();
         self.clock.forget_proposals();
         self.voter.forget_accused();

@@ -4,6 +4,7 @@ use std::hash::Hasher as _;
 
 use arc_malachitebft_core_driver::Input;
 use arc_malachitebft_core_types::{PolkaCertificate, PolkaSignature, Round, Timeout, TimeoutKind, Validity};
+use gossip_core::NodeId;
 use siphasher::sip::SipHasher13;
 
 use crate::wire::bytes::{Put, Reader};
@@ -14,6 +15,9 @@ use crate::wire::note::Attempt;
 
 /// When scanning for intact records after a corrupt one, larger records are skipped to bound the scan's cost.
 const MAX_SEARCHED_RECORD_BYTES: usize = 2 * crate::MAX_COMMAND;
+/// The start of a [`Record::Rivals`]. It encodes a proposal timeout in the nil round, which never occurs. Version 0.1.8
+/// rejects unknown kinds of records, but replays this timeout without effect and ignores the bytes after it.
+const RIVALS_PREFIX: [u8; 3] = [7, 0, 0];
 
 /// A record in the log, which a member reads again after a restart.
 #[derive(Clone, Debug)]
@@ -26,6 +30,46 @@ pub(crate) enum Record {
     DriverInput(Input<Cx>),
     /// The founding attempt that this member has consented to, if any. It is the only record in its log.
     Consent(Option<Attempt>),
+    /// The second committees that this seat knows of. It supersedes earlier records of its kind.
+    Rivals(SavedRivals),
+}
+
+/// What a seat must remember about second committees across a restart.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SavedRivals {
+    /// Whether this seat is waiting for their leases to expire.
+    pub(crate) is_paused: bool,
+    pub(crate) seats: Vec<SavedRivalSeat>,
+}
+
+/// A confirmed seat of a second committee.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SavedRivalSeat {
+    pub(crate) id: NodeId,
+    pub(crate) committee: u64,
+    /// Whether the node has had time to save this member in its own list of known members.
+    pub(crate) is_remembered: bool,
+}
+
+impl SavedRivals {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(u8::from(self.is_paused));
+        out.put_integer(self.seats.len() as u64);
+        for seat in &self.seats {
+            out.put_node(seat.id);
+            out.put_fixed(seat.committee);
+            out.push(u8::from(seat.is_remembered));
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let is_paused = reader.flag()?;
+        let count = reader.count(1)?;
+        let read_seat =
+            |_| Some(SavedRivalSeat { id: reader.node()?, committee: reader.fixed()?, is_remembered: reader.flag()? });
+        let seats = (0..count).map(read_seat).collect::<Option<_>>()?;
+        Some(Self { is_paused, seats })
+    }
 }
 
 impl Record {
@@ -46,6 +90,10 @@ impl Record {
                 decision.write(&mut body);
             }
             Self::DriverInput(input) => write_input(input, &mut body),
+            Self::Rivals(rivals) => {
+                body.extend_from_slice(&RIVALS_PREFIX);
+                rivals.write(&mut body);
+            }
             Self::Consent(consent) => {
                 body.push(8);
                 if let Some(attempt) = consent {
@@ -81,6 +129,12 @@ impl Record {
     }
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let mut rest = *reader;
+        if rest.bytes(RIVALS_PREFIX.len()) == Some(&RIVALS_PREFIX[..]) {
+            // Version 0.1.8 keeps only the prefix when it rewrites the log.
+            let rivals = if rest.is_empty() { SavedRivals::default() } else { SavedRivals::read(&mut rest)? };
+            return Some(Self::Rivals(rivals));
+        }
         Some(match reader.byte()? {
             0 => Self::Checkpoint { born: reader.integer()?, state: reader.block()?.to_vec() },
             1 => Self::Decided(Decision::read(reader)?),

@@ -3,6 +3,7 @@
 mod cluster;
 mod following;
 mod founding;
+mod halts;
 mod leases;
 mod load;
 mod log;

@@ -14,7 +14,7 @@ use super::cluster::{Cluster, SECOND};
 use crate::faults::cluster::seeds;
 
 /// Starts clusters that have never met. The members of each are the seats of its committee.
-fn separate(seed: u64, groups: &[Range<usize>]) -> Cluster {
+pub(super) fn separate(seed: u64, groups: &[Range<usize>]) -> Cluster {
     let mut cluster = Cluster::new(seed, 0);
     for group in groups {
         let seats: Vec<usize> = group.clone().collect();
@@ -29,21 +29,21 @@ fn separate(seed: u64, groups: &[Range<usize>]) -> Cluster {
     cluster
 }
 
-fn join(cluster: &mut Cluster, member: usize, contact: usize) {
+pub(super) fn join(cluster: &mut Cluster, member: usize, contact: usize) {
     let address = cluster.world.outer_address(contact);
     cluster.with(member, |_, node, now| node.join(now, address)).unwrap();
 }
 
-fn is_halted(cluster: &mut Cluster, member: usize) -> bool {
+pub(super) fn is_halted(cluster: &mut Cluster, member: usize) -> bool {
     cluster.with(member, |client, _, _| client.committee().is_halted())
 }
 
-fn wait_for_halt(cluster: &mut Cluster, members: Range<usize>) {
+pub(super) fn wait_for_halt(cluster: &mut Cluster, members: Range<usize>) {
     cluster.wait(30 * SECOND, |cluster| members.clone().all(|member| is_halted(cluster, member)));
 }
 
 /// Checks that all running members use one committee, and that it decides.
-fn assert_recovers(cluster: &mut Cluster) {
+pub(super) fn assert_recovers(cluster: &mut Cluster) {
     cluster.wait(60 * SECOND, |cluster| {
         let id = cluster.with(0, |client, _, _| client.committee().id());
         let running = cluster.world.running();

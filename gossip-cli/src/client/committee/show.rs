@@ -35,6 +35,9 @@ pub(in crate::client) async fn committee(client: &Client, args: CommitteeArgs, j
         answer
     };
     answer.show(json, print)?;
+    if answer.halted {
+        return Err(super::claim::halted());
+    }
     if answer.mode == Mode::ReadOnly {
         return Err(Failure::unacknowledged("the committee is read-only because too few of its members are alive")
             .hint(
@@ -52,7 +55,7 @@ async fn size_among(client: &Client, words: &[String]) -> Result<Option<u64>, Fa
     Ok(known.members.iter().all(|member| member.name != *word && member.id != *word).then_some(size))
 }
 
-fn print(Committee { members, liars, spare, .. }: &Committee) -> Result<(), Failure> {
+fn print(Committee { members, liars, spare, halted, .. }: &Committee) -> Result<(), Failure> {
     if members.is_empty() {
         return output::line("this cluster has no committee; run `gossip committee NAME NAME NAME` to create one");
     }
@@ -67,7 +70,7 @@ fn print(Committee { members, liars, spare, .. }: &Committee) -> Result<(), Fail
         vec![member.name.clone(), seat.to_owned(), live.to_owned(), voted.unwrap_or_else(|| "-".into())]
     };
     output::table(&["MEMBER", "SEAT", "LIVE", "VOTED"], &["VOTED"], &members.iter().map(row).collect::<Vec<_>>())?;
-    if let Some(spare) = spare {
+    if let Some(spare) = spare.filter(|_| !halted) {
         output::note(&format!("seats that may still fail: {spare}"));
     }
     for Liar { name, height } in liars {

@@ -43,6 +43,7 @@ fn show(state: &State) -> api::Committee {
             height: layer.moment().height,
             leader: layer.leader().map(|id| name_of(&members, id)),
             mode: mode_name(layer.mode(node)),
+            halted: layer.is_halted(),
             byzantine: layer.faults() == Faults::Lies,
             liars: layer.proofs().iter().map(liar).collect(),
             spare: layer.spare(node),

@@ -8,16 +8,21 @@
 //! state does not depend on what each seat has seen. Restored committees need none of this, because they
 //! [replace](super::restore) their rivals.
 
+pub(super) mod reports;
+mod saved;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gossip_core::{Instant, Node, NodeId, Peer, Status};
+use gossip_core::{Instant, Node, NodeId, Peer};
 
+use self::saved::Listing;
 use super::notice::Notice;
 use super::restore::is_restored;
 use crate::census::table::{CENSUS, VOTING};
 use crate::committee::{Committee, HeldOutput};
 use crate::heartbeat::HEARTBEAT_INTERVAL;
+use crate::log::record::SavedRivals;
 use crate::machine::Machine;
 use crate::registry::LEASE_MS;
 use crate::state::MAX_SEATS;
@@ -46,6 +51,8 @@ pub(super) struct Rivals {
     paused_at: Option<Instant>,
     is_halted: bool,
     check_at: Option<Instant>,
+    /// The last record of rivals in the log.
+    saved: SavedRivals,
 }
 
 /// A member that claims to vote in another committee.
@@ -54,6 +61,7 @@ struct RivalSeat {
     committee: u64,
     /// Since when that committee is known to have a quorum.
     confirmed_at: Option<Instant>,
+    listing: Listing,
     /// Whether the member has acknowledged a message since the last check.
     has_acked: bool,
     ignored_checks: u8,
@@ -70,7 +78,7 @@ struct ForeignNotice {
 
 impl Rivals {
     /// Returns when a rival was first confirmed, and the seats of all confirmed rivals.
-    pub(super) fn report(&self) -> Option<(Instant, Vec<NodeId>)> {
+    fn report(&self) -> Option<(Instant, Vec<NodeId>)> {
         let since = self.seats.values().filter_map(|seat| seat.confirmed_at).min()?;
         Some((since, self.confirmed().map(|(id, _)| id).collect()))
     }
@@ -95,11 +103,16 @@ impl Rivals {
         self.confirmed().map(|(_, committee)| size(committee)).max().unwrap_or(0)
     }
 
+    fn is_paused(&self, now: Instant) -> bool {
+        self.paused_at.is_some_and(|at| now < at + PAUSE)
+    }
+
     fn record_seat(&mut self, id: NodeId, committee: u64) {
         let known = self.seats.get(&id);
         if known.is_some() || self.seats.len() < MAX_RIVAL_SEATS {
             let confirmed_at = known.filter(|seat| seat.committee == committee).and_then(|seat| seat.confirmed_at);
-            self.seats.insert(id, RivalSeat { committee, confirmed_at, has_acked: false, ignored_checks: 0 });
+            let listing = known.map(|seat| seat.listing).unwrap_or_default();
+            self.seats.insert(id, RivalSeat { committee, confirmed_at, listing, has_acked: false, ignored_checks: 0 });
         }
     }
 
@@ -118,11 +131,11 @@ impl Rivals {
 
     /// Removes the members that have left or no longer vote in a rival. An unreachable member stays, because its
     /// committee may be deciding on the other side of a partition.
-    fn remove_former_seats<P: Peer>(&mut self, node: &Node<P>) {
+    fn remove_former_seats<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let announced = self.foreign.as_ref().map(|foreign| foreign.committee);
         self.seats.retain(|id, seat| {
             seat.ignored_checks += u8::from(std::mem::take(&mut seat.has_acked));
-            let is_member = node.members().get(*id).is_some_and(|member| member.status != Status::Left);
+            let is_member = seat.listing.review(node, now, *id);
             let is_relevant = seat.confirmed_at.is_some() || announced == Some(seat.committee);
             is_member && is_relevant && seat.ignored_checks < MAX_IGNORED_CHECKS
         });
@@ -130,9 +143,20 @@ impl Rivals {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Returns whether this seat has stopped voting and rejects commands, because the cluster has a second committee.
+    /// Returns whether this member rejects commands, because the cluster has a second committee.
+    ///
+    /// A halted seat has stopped voting, and stays halted across a restart. A member without a seat learns of the halt
+    /// from the seats, once it uses the committee.
     pub fn is_halted(&self) -> bool {
-        self.discovery.rivals.is_halted
+        self.discovery.rivals.is_halted || self.discovery.halt_reports.halted_since.is_some()
+    }
+
+    /// Returns when a second committee was detected, and its seats as far as this member knows them.
+    pub(crate) fn rival(&self) -> Option<(Instant, Vec<NodeId>)> {
+        self.discovery.rivals.report().or_else(|| {
+            let since = self.discovery.halt_reports.halted_since?;
+            Some((since, self.foreign_notice().map(|notice| notice.seats.clone()).unwrap_or_default()))
+        })
     }
 
     /// Handles a member's report that it has a seat in `committee`, and that this committee has a quorum.
@@ -174,6 +198,8 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn review_rivals<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         if !self.can_have_rivals() {
             self.revision += u64::from(!self.discovery.rivals.seats.is_empty());
+            self.discovery.rivals.seats.clear();
+            self.save_rivals(now, true);
             self.discovery.rivals = Rivals::default();
             return;
         }
@@ -183,20 +209,23 @@ impl<M: Machine> Committee<M> {
         if announced != rivals.foreign.as_ref().map(|foreign| foreign.committee) {
             rivals.foreign = announced.map(|committee| ForeignNotice { committee, since: now, is_refuted: false });
         }
+        let is_check_due = rivals.check_at.is_none_or(|at| at <= now);
         if rivals.foreign.is_none() && rivals.seats.is_empty() {
             rivals.check_at = None;
-        } else if rivals.check_at.is_none_or(|at| at <= now) {
+        } else if is_check_due {
             rivals.check_at = Some(now + CHECK_INTERVAL);
             self.check_rivals(node, now);
         }
 
+        self.save_rivals(now, is_check_due);
         let is_halted = self.must_halt(now);
-        self.revision += u64::from(is_halted != self.is_halted());
+        self.revision += u64::from(is_halted != self.discovery.rivals.is_halted);
         self.discovery.rivals.is_halted = is_halted;
     }
 
+    /// A seat that was started without its key pair has no vote, but must not forget its rivals.
     fn can_have_rivals(&self) -> bool {
-        self.has_vote() && !is_restored(self.moment().height)
+        self.own_index().is_some() && !is_restored(self.moment().height)
     }
 
     fn foreign_notice(&self) -> Option<&Notice> {
@@ -204,24 +233,29 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Returns whether a rival is large enough to halt this seat, or a smaller one may still have lock holders.
+    fn must_halt(&self, now: Instant) -> bool {
+        let rivals = &self.discovery.rivals;
+        self.has_large_rival() || rivals.largest() > 0 && rivals.is_paused(now)
+    }
+
+    /// Returns whether a rival is large enough to halt this seat until an operator intervenes.
     ///
     /// The word of one member, or of as many as may be Byzantine, does not halt a committee of several seats. If such a
     /// rival is real, it is the smaller of the two, and halts itself.
-    fn must_halt(&self, now: Instant) -> bool {
-        let rivals = &self.discovery.rivals;
-        let rival_seats = rivals.largest();
+    fn has_large_rival(&self) -> bool {
+        let rival_seats = self.discovery.rivals.largest();
         if rival_seats == 0 {
             return false;
         }
         let own_seats = self.seats().len();
         let threshold = self.faults().honest_threshold(own_seats).max(2).min(own_seats);
-        rival_seats >= threshold || rivals.paused_at.is_some_and(|at| now < at + PAUSE)
+        rival_seats >= threshold
     }
 
     fn check_rivals<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let rivals = &mut self.discovery.rivals;
         let seat_count = rivals.seats.len();
-        rivals.remove_former_seats(node);
+        rivals.remove_former_seats(node, now);
         self.revision += u64::from(rivals.seats.len() != seat_count);
 
         let mut asked: BTreeMap<NodeId, u64> = rivals.seats.iter().map(|(id, seat)| (*id, seat.committee)).collect();
