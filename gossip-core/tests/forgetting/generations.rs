@@ -84,6 +84,28 @@ fn no_read_shows_the_keys_of_an_earlier_run_with_a_later_generation() {
 }
 
 #[test]
+fn a_deletion_before_the_join_does_not_bring_back_the_value_of_the_earlier_run() {
+    for is_written_again in [false, true] {
+        let mut cluster = serving(3, 5000);
+        cluster.start(2, 6000, config());
+        announce(&mut cluster, "ready", "new");
+        cluster.kv(2).delete(own(), "ready").unwrap();
+        if is_written_again {
+            announce(&mut cluster, "ready", "new");
+        }
+        cluster.join(2, 1);
+        for _ in 0..1500 {
+            cluster.step();
+            for (at, node) in cluster.nodes.iter().filter(|(_, node)| generation_at(node) != 5000) {
+                assert!(!values(node).contains(&"old".into()), "node {at}");
+            }
+        }
+        let expected = Vec::from_iter(is_written_again.then_some("new"));
+        assert!(cluster.each(values).iter().all(|values| *values == expected), "{:?}", cluster.each(values));
+    }
+}
+
+#[test]
 fn keys_stay_hidden_if_the_next_run_never_deletes_them() {
     let mut cluster = serving(2, 5000);
     let revision = cluster.nodes[&1].kv().revision();
