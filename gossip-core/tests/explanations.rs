@@ -34,13 +34,15 @@ fn log_of(work: impl FnOnce()) -> String {
 }
 
 #[test]
-fn replies_from_an_unexpected_address_are_logged_once_a_minute() {
+fn replies_from_an_unexpected_address_are_logged_ever_more_rarely() {
+    let mut replies = 0;
     let log = log_of(|| {
         let [_, joiner] = join_through_client_endpoints(100, |_| (), |advertised| advertised + CLIENT_OFFSET);
-        assert!(joiner.stats().unexpected_replies > 4);
+        replies = joiner.stats().unexpected_replies;
     });
     let warnings: Vec<_> = log.lines().filter(|line| line.contains("unexpected address")).collect();
-    assert_eq!(warnings.len(), 2, "{log}");
+    assert!(replies > 4);
+    assert_eq!(warnings.len(), replies.ilog2() as usize + 1, "{log}");
     assert!(warnings[0].contains("WARN") && warnings[0].contains("from=101"), "{log}");
 }
 

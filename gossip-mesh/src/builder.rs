@@ -362,7 +362,7 @@ impl Wishes {
         config.cluster = self.cluster.take().unwrap_or_else(|| config.cluster.clone());
         config.transport.stream.get_or_insert(TransportConfig::FRAME);
         config.transport.stream = config.transport.frame_limit().filter(|_| self.has_stream_lane);
-        config.validate().map_err(|error| Error::invalid(format!("invalid configuration: {error}")))?;
+        config.validate().map_err(|error| Error::invalid(format!("invalid {error}")))?;
         Profile::new(&self.name, self.tags.clone()).map_err(Error::of_profile)?;
         #[cfg(feature = "encryption")]
         self.secrets.check()?;

@@ -173,7 +173,7 @@ pub enum OpenError {
 impl fmt::Display for OpenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Config(error) => write!(f, "invalid configuration: {error}"),
+            Self::Config(error) => write!(f, "invalid {error}"),
             Self::Profile(error) => error.fmt(f),
             Self::Certificate => f.write_str("the key pair's certificate is for another member or cluster"),
             Self::OtherId => {
