@@ -10,7 +10,6 @@ use crate::{S, sized};
 
 const NAMES: [&str; 4] = ["w", "x", "y", "z"];
 const ORDERS: [[usize; 4]; 3] = [[0, 1, 2, 3], [3, 2, 1, 0], [1, 3, 0, 2]];
-/// The last gap makes each member a senior of the next.
 const GAPS: [Duration; 3] = [Duration::ZERO, Duration::from_secs(1), Duration::from_secs(11)];
 
 /// The contacts of each member in [`NAMES`].
@@ -100,6 +99,17 @@ fn a_star_waits_for_the_contact_of_its_centre() {
 #[test]
 fn a_chain_waits_for_the_contact_of_its_head() {
     assert_waits_for_the_seed([&["seed"], &["w"], &["x"], &["y"]]);
+}
+
+#[test]
+fn a_slightly_older_member_that_is_ready_ends_the_wait_for_a_seed_that_is_gone() {
+    Network::check(1, async |net| {
+        let (_seed, members) = start(&net, [&[], &["seed"], &["w", "x"], &["x"]], ORDERS[0], S).await?;
+        for member in &members {
+            timeout(20 * S, member.ready()).await??;
+        }
+        Ok(())
+    });
 }
 
 #[test]
