@@ -6,6 +6,7 @@
 // What it does it tells on its output, one JSON object a line.
 
 import { createHash, randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { noise } from '@chainsafe/libp2p-noise'
 import { yamux } from '@chainsafe/libp2p-yamux'
 import { tcp } from '@libp2p/tcp'
@@ -142,7 +143,13 @@ tell('written', { key: keyToWrite, value })
 process.stdin.resume()
 await new Promise(resolve => process.stdin.once('end', resolve))
 await Promise.all(others().map(peer => trySend(peer, wire.updates(me, 2))))
+// Stopping aborts all streams, so wait until each peer has read the announcement and has closed its side too.
+await Promise.allSettled([...outbound.values()].map(async opening => {
+  const stream = await opening
+  const closed = once(stream, 'close')
+  await stream.close()
+  await closed
+}))
 tell('left')
-await new Promise(resolve => setTimeout(resolve, RETRY_MS))
 await libp2p.stop()
 process.exit(0)

@@ -32,7 +32,7 @@ unsafe impl GlobalAlloc for Bump {
         let base = self.memory.get() as usize;
         let place = |used: usize| (base + used).next_multiple_of(layout.align()) - base;
         let fits = |used: usize| place(used).checked_add(layout.size()).filter(|end| *end <= HEAP);
-        match self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits) {
+        match self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, fits) {
             Ok(used) => (base + place(used)) as *mut u8,
             Err(_) => core::ptr::null_mut(),
         }
