@@ -46,7 +46,15 @@ def is_redefinition(first: AnyFunction, second: AnyFunction) -> bool:
     return path_of(first) == path_of(second) or (old.co_filename == new.co_filename and old == new)
 
 
+def is_stateless_copy(first: AnyFunction, second: AnyFunction) -> bool:
+    """Whether both result from one `def` that captures nothing, so that they behave alike."""
+    if not inspect.isfunction(first) or not inspect.isfunction(second) or first.__code__ is not second.__code__:
+        return False
+    return not any(it.__closure__ or it.__defaults__ or it.__kwdefaults__ for it in (first, second))
+
+
 def stands_for(worker: AnyFunction, function: AnyFunction) -> bool:
     """Whether a worker that is not `function` itself comes from the same definition."""
     is_decorated_definition = look_up(path_of(function)) is function and decorates(function, worker)
-    return is_decorated_definition or decorates(worker, function) or is_redefinition(worker, function)
+    is_duplicate = is_redefinition(worker, function) or is_stateless_copy(worker, function)
+    return is_decorated_definition or decorates(worker, function) or is_duplicate
