@@ -72,6 +72,7 @@ fn check_and_count(name: &str, hazards: Hazards) {
         Limit::ReclaimedDeletion,
         Limit::DepartedWriter,
         Limit::TtlBesidePurge,
+        Limit::TtlOfDeletedCopy,
     ];
     let losses = [Limit::CutOffWriter, Limit::AdditionBesideDeletion, Limit::ForgottenRenewal];
     crate::counts::check(&[
@@ -103,6 +104,12 @@ fn ttls_alone_leave_the_right_values() {
 fn a_longer_ttl_that_survives_a_concurrent_purge_is_counted() {
     let exemptions = check(9_200_221..=9_200_221, only_ttls());
     assert_eq!(exemptions.get(&Limit::TtlBesidePurge), Some(&1));
+}
+
+#[test]
+fn the_longer_ttl_of_a_returning_deleted_copy_is_counted() {
+    let exemptions = check(9_500_521..=9_500_521, only_ttls());
+    assert!(exemptions.contains_key(&Limit::TtlOfDeletedCopy), "{exemptions:?}");
 }
 
 #[test]
