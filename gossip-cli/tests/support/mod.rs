@@ -384,7 +384,7 @@ impl Agent {
         let response = Client::new(self.socket.as_ref()).and_then(|mut client| client.send("GET", &target, ""));
         let (status, answer) = response.expect("the agent responds");
         // An agent that is still joining reports that it does not know, instead of an empty list.
-        assert!(status == 200 || answer["error"]["code"] == "incomplete", "{answer}");
+        assert!(status == 200 || answer["kind"] == "incomplete", "{answer}");
         answer["members"].as_array().and_then(|members| members.first().cloned())
     }
 
