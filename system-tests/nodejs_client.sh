@@ -42,6 +42,6 @@ wait $worker || true
 expect 1 'has ended as failed' node src/submit.ts in vain
 
 # A field that the API lacks must fail the type check.
-sed -i 's/{ can, data }/{ can, input: data }/' src/submit.ts
+sed -i 's/{ can, data,/{ can, input: data,/' src/submit.ts
 expect 1 "'input' does not exist" npm run --silent check
 echo "the example runs"

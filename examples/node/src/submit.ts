@@ -3,7 +3,8 @@
 import { call, stream } from "./agent.ts";
 
 async function run(can: string, data: string): Promise<string | undefined> {
-  const { task, warning } = await call("post", "/v1/tasks", { can, data });
+  // The default of ten retries takes minutes, which is too long for a caller that waits.
+  const { task, warning } = await call("post", "/v1/tasks", { can, data, retries: 2 });
   if (warning) {
     console.warn(`warning: ${warning}`);
   }
