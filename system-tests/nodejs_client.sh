@@ -43,5 +43,5 @@ expect 1 'has ended as failed' node src/submit.ts in vain
 
 # A field that the API lacks must fail the type check.
 sed -i 's/{ can, data,/{ can, input: data,/' src/submit.ts
-expect 1 "'input' does not exist" npm run --silent check
+expect 2 "'input' does not exist" npm run --silent check
 echo "the example runs"
