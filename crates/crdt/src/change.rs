@@ -41,9 +41,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord> Change<W, T> {
         if !key.heads().contains(&head) {
             return None;
         }
-        let is_old = |dot: &Dot<W>| dot.writer != head.writer || dot.counter < first || dot.counter > head.counter;
-        let known: Context<W> = key.dots().into_iter().filter(is_old).collect();
-        let added = key.content().delta(&known);
+        let added = key.written_by(head.writer, first, head.counter);
         Some(Self { head, base: base.iter().copied().collect(), removed: removed.iter().copied().collect(), added })
     }
 
@@ -53,8 +51,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord> Change<W, T> {
         if !self.base.iter().all(|head| known.covers(head)) {
             return None;
         }
-        let mut changed: Context<W> = self.removed.iter().copied().collect();
-        self.added.dots(&mut |writer, counter| _ = changed.insert(&Dot::new(*writer, counter)));
+        let changed: Context<W> = self.removed.iter().copied().chain(self.added.dot_list()).collect();
         // The writer had seen all its own writes. One that is a head here, but not in the base, was replaced by the
         // base.
         let is_outlived = |head: &Dot<W>| {
@@ -63,9 +60,9 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord> Change<W, T> {
         if known.heads().iter().any(|head| is_outlived(head) && !changed.contains(head)) {
             return None;
         }
-        let mut content = known.content().clone();
-        content.join(&Context::new(), &self.added, &changed);
-        Some(Keyed::of(self.head, self.base.iter().chain(&self.removed), content))
+        let mut key = known.after(self.head, self.base.iter().chain(&self.removed));
+        key.apply(&self.added, &changed);
+        Some(key)
     }
 
     /// The writer of these writes.

@@ -2,7 +2,7 @@
 
 use core::ops::Bound;
 
-use gossip_collections::{BTreeMap, SmallVec};
+use gossip_collections::{BTreeMap, SmallVec, sort};
 
 use crate::codec::{Codec, DecodeError, Reader, read_map};
 use crate::dot::{Dot, Writer};
@@ -150,8 +150,11 @@ impl<W: Writer> Context<W> {
 
 impl<W: Writer> FromIterator<Dot<W>> for Context<W> {
     fn from_iter<I: IntoIterator<Item = Dot<W>>>(dots: I) -> Self {
+        // In any other order, each dot could start a run of its own and move all later ones.
+        let mut dots: SmallVec<Dot<W>, 4> = dots.into_iter().collect();
+        sort(&mut dots);
         let mut context = Self::default();
-        dots.into_iter().for_each(|dot| _ = context.insert(&dot));
+        dots.into_iter().for_each(|dot| context.insert_run(dot.writer, dot.counter, dot.counter));
         context
     }
 }

@@ -8,6 +8,9 @@ use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use crate::internal::CountsExt;
+use crate::map::measures;
+use crate::totals::Census;
+use crate::tree::Measure;
 use crate::{Codec, Content, Context, Dot, DotAllocator, Typed, Value as _, Writer};
 
 /// The tombstone of a deleted counter or sketch.
@@ -33,6 +36,9 @@ pub(crate) trait Counts<W: Writer> {
 
     fn has_ledger(&self) -> bool;
 
+    /// Adds the ledgers to `census`, and records whether one of them lists `writer`.
+    fn add_ledgers_to(&self, census: &mut Census, writer: &W);
+
     fn each_total(&self, show: ShowTotal<'_, W>);
 
     /// Returns whether a reset has recorded exactly this total as removed.
@@ -42,20 +48,72 @@ pub(crate) trait Counts<W: Writer> {
     fn collect_removed(&self, dots: &mut Context<W>);
 }
 
+/// Computes the numbers of a [`Measure`] for one counter or sketch.
+type OfCounts<'a, W, const N: usize> = &'a dyn Fn(&dyn Counts<W>) -> [usize; N];
+
+fn deleted<W: Writer>(counts: &dyn Counts<W>) -> [usize; 2] {
+    counts.deleted().map_or([0, 0], |deleted| [1, deleted.bytes])
+}
+
+fn ledgers<W: Writer>(counts: &dyn Counts<W>) -> [usize; 1] {
+    [counts.has_ledger().into()]
+}
+
+fn removed<W: Writer>(counts: &dyn Counts<W>) -> [usize; 1] {
+    let mut dots = Context::new();
+    counts.collect_removed(&mut dots);
+    [usize::from(!dots.is_empty())]
+}
+
+fn started<W: Writer>(counts: &dyn Counts<W>) -> [usize; 1] {
+    let mut started = 0;
+    counts.each_total(&mut |_, start| started += usize::from(start.is_some()));
+    [started]
+}
+
 impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
-    /// Discards the totals that a reset has recorded as removed. This changes no value.
-    pub(crate) fn drop_removed_totals(&mut self) {
-        let mut removed = Context::new();
-        self.each_count(&mut |counts| counts.collect_removed(&mut removed));
-        if !removed.is_empty() {
-            self.join(&Context::new(), &Self::default(), &removed);
-        }
+    /// Returns the totals that a reset has recorded as removed. Discarding them changes no value.
+    pub(crate) fn removed_totals(&self) -> Context<W> {
+        let mut dots = Context::new();
+        self.each_measured(measures::REMOVED, &removed, &mut |counts| counts.collect_removed(&mut dots));
+        dots
     }
 
     pub(crate) fn has_ledger(&self) -> bool {
-        let mut has_ledger = false;
-        self.each_count(&mut |counts| has_ledger |= counts.has_ledger());
-        has_ledger
+        self.measure(measures::LEDGERS, &ledgers) != [0]
+    }
+
+    pub(crate) fn add_ledgers_to(&self, census: &mut Census, writer: &W) {
+        self.each_measured(measures::LEDGERS, &ledgers, &mut |counts| counts.add_ledgers_to(census, writer));
+    }
+
+    fn measure<const N: usize>(&self, measure: Measure<N>, of: OfCounts<'_, W, N>) -> [usize; N] {
+        measure.of_all(self.kinds.iter().map(|typed| match typed {
+            Typed::Counter(counter) => of(&counter.totals),
+            Typed::Sketch(sketch) => of(&sketch.totals),
+            Typed::Map(map) => map.values.measure(measure, &|_, field| field.measure(measure, of)),
+            _ => [0; N],
+        }))
+    }
+
+    /// Like [`Self::each_count`], but may skip the counters and sketches whose measure is zero.
+    fn each_measured<const N: usize>(
+        &self,
+        measure: Measure<N>,
+        of: OfCounts<'_, W, N>,
+        show: &mut dyn FnMut(&dyn Counts<W>),
+    ) {
+        for typed in &self.kinds {
+            match typed {
+                Typed::Counter(counter) => show(&counter.totals),
+                Typed::Sketch(sketch) => show(&sketch.totals),
+                Typed::Map(map) => {
+                    let of_field = |_: &T, field: &Self| field.measure(measure, of);
+                    map.values.each_measured(measure, &of_field, &mut |field| field.each_measured(measure, of, show));
+                }
+                _ => (),
+            }
+        }
     }
 
     fn each_count(&self, show: &mut dyn FnMut(&dyn Counts<W>)) {
@@ -63,7 +121,7 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
             match typed {
                 Typed::Counter(counter) => show(&counter.totals),
                 Typed::Sketch(sketch) => show(&sketch.totals),
-                Typed::Map(map) => map.values.values().for_each(|inner| inner.each_count(show)),
+                Typed::Map(map) => map.values.iter().for_each(|(_, field)| field.each_count(show)),
                 _ => (),
             }
         }
@@ -72,9 +130,17 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
 
 impl<W: Writer, T: Clone + Codec + Debug + Ord> CountsExt<W> for Content<W, T> {
     fn deleted_counts(&self) -> Vec<DeletedCount<W>> {
-        let mut deleted = Vec::new();
-        self.each_count(&mut |counts| deleted.extend(counts.deleted()));
-        deleted
+        let mut all = Vec::new();
+        self.each_measured(measures::DELETED, &deleted, &mut |counts| all.extend(counts.deleted()));
+        all
+    }
+
+    fn deleted_size(&self) -> (usize, usize) {
+        self.measure(measures::DELETED, &deleted).into()
+    }
+
+    fn started_totals(&self) -> usize {
+        self.measure(measures::STARTED, &started)[0]
     }
 
     fn each_total(&self, show: ShowTotal<'_, W>) {
@@ -92,7 +158,7 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> CountsExt<W> for Content<W, T> {
             match typed {
                 Typed::Counter(counter) => counter.totals.delete_expired(allocator, is_gone),
                 Typed::Sketch(sketch) => sketch.totals.delete_expired(allocator, is_gone),
-                Typed::Map(map) => map.values.values_mut().for_each(|inner| inner.delete_expired(allocator, is_gone)),
+                Typed::Map(map) => map.update_all(|field| field.delete_expired(allocator, is_gone)),
                 _ => (),
             }
         }

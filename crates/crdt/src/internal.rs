@@ -1,8 +1,13 @@
 //! The private API that this crate offers to the other crates of its workspace. It may change in any release.
 
 #[cfg(feature = "values")]
-use alloc::vec::Vec;
+use alloc::{borrow::Cow, vec::Vec};
 
+use gossip_collections::SmallVec;
+
+#[cfg(feature = "values")]
+use crate::content::Content;
+use crate::context::Context;
 #[cfg(feature = "values")]
 pub use crate::counts::{DeletedCount, ShowTotal};
 use crate::dot::{Dot, DotAllocator, Writer};
@@ -14,6 +19,12 @@ pub use crate::totals::{Census, Retirement};
 pub trait CountsExt<W: Writer> {
     /// Returns the tombstones of all deleted counters and sketches.
     fn deleted_counts(&self) -> Vec<DeletedCount<W>>;
+
+    /// Returns the number of those tombstones, and their total size in bytes.
+    fn deleted_size(&self) -> (usize, usize);
+
+    /// Returns the number of totals that have a start record.
+    fn started_totals(&self) -> usize;
 
     /// Calls `show` for each total of the counters and sketches.
     fn each_total(&self, show: ShowTotal<'_, W>);
@@ -31,8 +42,11 @@ pub trait RetireExt<W: Writer> {
     /// Moves totals into ledgers and sums up old batches, without changing any visible value.
     fn retire(&mut self, allocator: &mut DotAllocator<'_, W>, terms: &Retirement<'_, W>);
 
-    /// Measures the ledgers and the totals of the writers chosen by `selects`, and checks whether `writer` is retired.
-    fn census(&self, writer: &W, selects: &dyn Fn(&W) -> bool) -> Census;
+    /// Measures the totals and the ledgers, and checks whether `writer` is retired.
+    fn census(&self, writer: &W) -> Census;
+
+    /// Like [`Census::compactable_bytes`], but only for the writers chosen by `selects`. This visits every total.
+    fn compactable_bytes(&self, selects: &dyn Fn(&W) -> bool) -> usize;
 }
 
 /// Private methods of [`DotAllocator`].
@@ -57,6 +71,30 @@ pub trait KeyedExt<W: Writer, T> {
     /// reset's record then hides the total, which would count again once that record is garbage-collected.
     #[cfg(feature = "values")]
     fn drop_removed_totals(&mut self);
+}
+
+/// Private methods of [`Keyed`](crate::Keyed) that avoid a scan of the content if the key is *indexed*. A key with a
+/// large set or map is indexed from its first write or merge on.
+pub trait IncrementalExt<W: Writer, T: Clone + Ord> {
+    /// Whether the key is indexed.
+    fn is_indexed(&self) -> bool;
+
+    /// Returns the length of [`dots`](crate::Keyed::dots).
+    fn dot_count(&self) -> usize;
+
+    /// Returns how often [`dots`](crate::Keyed::dots) lists `dot`.
+    fn occurrences(&self, dot: &Dot<W>) -> usize;
+
+    /// Returns a set that contains one of `dots` if and only if the key references it.
+    fn referenced_among(&self, dots: &[Dot<W>]) -> Context<W>;
+
+    /// Like [`dots`](crate::Keyed::dots), but may omit dots that `other` also has. It always lists the heads.
+    fn dots_beyond(&self, other: &Self) -> SmallVec<Dot<W>, 2>;
+
+    /// Like [`content`](crate::Keyed::content), but may omit entries that `other` has in the same state. Swapping the
+    /// two keys omits the same entries.
+    #[cfg(feature = "values")]
+    fn content_beyond(&self, other: &Self) -> Cow<'_, Content<W, T>>;
 }
 
 /// Private methods of [`Register`](crate::Register).

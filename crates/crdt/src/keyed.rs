@@ -4,6 +4,8 @@
 //! A write covers all earlier writes of the key that its writer had seen. The *heads* are the writes that no other
 //! write covers. `past` records the covered writes that do not follow from the heads, as one counter per writer.
 
+mod incremental;
+
 use core::fmt::Debug;
 
 use gossip_collections::{SmallVec, sort};
@@ -14,6 +16,8 @@ use crate::content::Content;
 use crate::context::Context;
 use crate::dot::{Dot, DotAllocator, Writer};
 use crate::internal::KeyedExt;
+#[cfg(feature = "values")]
+use crate::paths::Paths;
 use crate::register::Register;
 use crate::value::Value as _;
 
@@ -25,6 +29,8 @@ pub struct Keyed<W: Writer, T: Ord, E> {
     /// Last covered counter of writers without a head, ascending by writer.
     past: SmallVec<(W, u64), 0>,
     pub(crate) content: Content<W, T>,
+    #[cfg(feature = "values")]
+    paths: Paths<W, T>,
     /// The expiry time. Merging concurrent writes keeps the later time, or `None` if either write never expires. A
     /// concurrent delete does not affect the expiry.
     pub expires: Option<E>,
@@ -32,7 +38,14 @@ pub struct Keyed<W: Writer, T: Ord, E> {
 
 impl<W: Writer, T: Ord, E> Default for Keyed<W, T, E> {
     fn default() -> Self {
-        Self { heads: SmallVec::new(), past: SmallVec::new(), content: Content::default(), expires: None }
+        Self {
+            heads: SmallVec::new(),
+            past: SmallVec::new(),
+            content: Content::default(),
+            #[cfg(feature = "values")]
+            paths: Paths::default(),
+            expires: None,
+        }
     }
 }
 
@@ -54,12 +67,12 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         Self { past: SmallVec::from_iter([(dot.writer, dot.counter)]), ..Self::default() }
     }
 
-    /// Creates the state after the write `head`, whose writer had seen the writes in `past`.
-    pub(crate) fn of<'a>(head: Dot<W>, past: impl Iterator<Item = &'a Dot<W>>, content: Content<W, T>) -> Self
+    /// Copies the content into the state after the write `head`, whose writer had seen the writes in `past`.
+    pub(crate) fn after<'a>(&self, head: Dot<W>, past: impl Iterator<Item = &'a Dot<W>>) -> Self
     where
         W: 'a,
     {
-        let mut key = Self { heads: SmallVec::from_iter([head]), content, ..Self::default() };
+        let mut key = Self { heads: SmallVec::from_iter([head]), past: SmallVec::new(), expires: None, ..self.clone() };
         past.for_each(|dot| key.outlived(dot));
         key.prune(|_| false);
         key
@@ -105,17 +118,6 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
             }
         });
         dots
-    }
-
-    /// Whether [`Self::dots`] contains a write of `writer` with a counter from `first` up to, but not including, `end`.
-    pub fn shows_any(&self, writer: W, first: u64, end: u64) -> bool {
-        if first >= end {
-            return false;
-        }
-        let is_in = |of: &W, counter: u64| *of == writer && (first..end).contains(&counter);
-        let mut shows = self.heads.iter().any(|head| is_in(&head.writer, head.counter));
-        self.content.dots(&mut |of, counter| shows |= is_in(of, counter));
-        shows
     }
 
     /// Whether the heads or `past` cover this write of the key.
@@ -170,10 +172,9 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         let mut context = Context::new();
         context.insert_run(me, 1, last);
         let mut allocator = DotAllocator::new(me, &mut context)?;
-        let result = change(&mut self.content, &mut allocator);
+        let result = self.edit(|content| change(content, &mut allocator));
         // A pure removal adds no dot to the content, but still counts as a write.
         let counter = context.last(&me).max(last + 1);
-        self.content.tidy();
         for head in core::mem::take(&mut self.heads) {
             self.outlived(&head);
         }
@@ -201,7 +202,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         }
         let theirs = other.context();
         let was_visible = self.is_visible();
-        self.content.join(seen, &other.content, &theirs);
+        self.edit(|content| content.join(seen, &other.content, &theirs));
         let mut before = core::mem::take(&mut self.heads);
         let is_new = |head: &&Dot<W>| !seen.contains(head) && before.binary_search(head).is_err();
         let new: SmallVec<Dot<W>, 1> = other.heads.iter().filter(is_new).copied().collect();
@@ -235,8 +236,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
     fn lose(&mut self, dot: Dot<W>) {
         let mut gone = Context::new();
         gone.insert_run(dot.writer, dot.counter, dot.counter);
-        self.content.join(&Context::new(), &Content::default(), &gone);
-        self.content.tidy();
+        self.apply(&Content::default(), &gone);
         if let Ok(at) = self.heads.binary_search(&dot) {
             self.heads.remove(at);
             self.outlived(&dot);
@@ -258,7 +258,13 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         }
         let others = self.heads.iter().filter(|other| *other != head).copied().collect();
         let content = self.content.delta(&others);
-        Some(Self { heads: SmallVec::from_iter([*head]), past: self.past.clone(), content, expires: self.expires })
+        Some(Self {
+            heads: SmallVec::from_iter([*head]),
+            past: self.past.clone(),
+            content,
+            expires: self.expires,
+            ..Self::default()
+        })
     }
 
     /// The stamps of the register's values.
@@ -280,6 +286,19 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         let (dot, stamp, value) = values.next()?;
         (values.next().is_none() && *dot == head).then_some((head, Some((stamp, value))))
     }
+
+    fn encode_writes(&self, to: &mut dyn FnMut(&[u8])) {
+        (self.heads.len() as u64).encode(to);
+        for head in &self.heads {
+            head.writer.encode(to);
+            head.counter.encode(to);
+        }
+        (self.past.len() as u64).encode(to);
+        for (writer, counter) in &self.past {
+            writer.encode(to);
+            counter.encode(to);
+        }
+    }
 }
 
 /// The last counter of a writer among ascending heads, or zero.
@@ -292,17 +311,14 @@ fn last_of<W: Writer>(heads: &[Dot<W>], writer: &W) -> u64 {
 /// time is encoded separately.
 impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Codec for Keyed<W, T, E> {
     fn encode(&self, to: &mut dyn FnMut(&[u8])) {
-        (self.heads.len() as u64).encode(to);
-        for head in &self.heads {
-            head.writer.encode(to);
-            head.counter.encode(to);
-        }
-        (self.past.len() as u64).encode(to);
-        for (writer, counter) in &self.past {
-            writer.encode(to);
-            counter.encode(to);
-        }
+        self.encode_writes(to);
         self.content.encode(to);
+    }
+
+    fn size(&self) -> usize {
+        let mut size = self.content.size();
+        self.encode_writes(&mut |bytes| size += bytes.len());
+        size
     }
 
     fn decode(from: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -343,16 +359,17 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> KeyedExt<W
     }
 
     fn forget_past(&mut self, may_go: &dyn Fn(&Dot<W>) -> bool) {
-        let mut shown: SmallVec<W, 2> = SmallVec::new();
-        self.content.dots(&mut |writer, _| shown.push(*writer));
-        sort(&mut shown);
+        let shown = self.contributors();
         self.past
             .retain(|(writer, counter)| shown.binary_search(writer).is_ok() || !may_go(&Dot::new(*writer, *counter)));
     }
 
     #[cfg(feature = "values")]
     fn drop_removed_totals(&mut self) {
-        self.content.drop_removed_totals();
+        let removed = self.content.removed_totals();
+        if !removed.is_empty() {
+            self.apply(&Content::default(), &removed);
+        }
     }
 }
 

@@ -45,6 +45,9 @@ pub trait Value<W: Writer>: Clone + Codec + Debug + Default + PartialEq {
         is_empty
     }
 
+    /// Removes the parts that a change has left empty. A map calls this after each change of a value.
+    fn tidy(&mut self) {}
+
     /// Whether `known` contains all dots of the value.
     fn covered_by(&self, known: &Context<W>) -> bool {
         let mut is_covered = true;

@@ -2,6 +2,7 @@
 
 mod beside_crdts;
 mod changes;
+mod large;
 mod laws;
 mod meaning;
 mod retirement;

@@ -36,14 +36,14 @@ struct Replica {
 
 impl Replica {
     fn revision(&self) -> u64 {
-        self.state.value().census(&self.writer, &|_| false).revision
+        self.state.value().census(&self.writer).revision
     }
 
     fn receive(&mut self, other: &Self) {
         self.state.join(&other.state);
         self.added |= other.added;
         self.removed |= other.removed;
-        if self.state.value().census(&self.writer, &|_| false).is_writer_retired {
+        if self.state.value().census(&self.writer).is_writer_retired {
             self.writer += 1;
         }
     }

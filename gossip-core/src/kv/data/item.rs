@@ -28,14 +28,16 @@ pub(crate) fn expires_in(expires: Option<Instant>, now: Instant) -> Option<u64> 
 
 /// Whether member `id` made all of the writes that the item references.
 pub(crate) fn is_of(item: &Item, id: NodeId) -> bool {
-    item.dots().iter().all(|dot| dot.writer.id == id)
+    // The heads and the past cover every write in the content.
+    item.heads().iter().copied().chain(item.past()).all(|dot| dot.writer.id == id)
+        || item.dots().iter().all(|dot| dot.writer.id == id)
 }
 
 /// Returns the size of the item's ledgers, which hold the totals of retired writers in counters and sketches.
 /// Ledgers do not count towards `kv.max_value`.
 #[cfg(feature = "values")]
 pub(crate) fn ledger_bytes(item: &Item) -> usize {
-    item.heads().first().map_or(0, |head| item.content().census(&head.writer, &|_| false).ledger_bytes)
+    item.heads().first().map_or(0, |head| item.content().census(&head.writer).ledger_bytes)
 }
 
 #[cfg(not(feature = "values"))]
@@ -53,7 +55,7 @@ pub(crate) fn counted_size(item: &Item, max_value: usize) -> usize {
     let size = item.content().size();
     #[cfg(feature = "values")]
     if let Some(head) = item.heads().first().filter(|_| size > max_value) {
-        let census = item.content().census(&head.writer, &|_| false);
+        let census = item.content().census(&head.writer);
         return size.saturating_sub(census.ledger_bytes + census.start_bytes + 2 * census.removed_bytes.min(max_value));
     }
     size

@@ -3,6 +3,7 @@
 
 #[cfg(feature = "values")]
 use gossip_crdt::internal::CountsExt as _;
+use gossip_crdt::internal::IncrementalExt as _;
 use gossip_crdt::{Codec as _, Dot};
 
 use super::item::{Item, permanent_value};
@@ -37,9 +38,8 @@ pub(super) fn memory_of(key: &Key, item: &Item) -> usize {
 /// Returns the number of writes in an item. A counter stores two records per writer, the running total and the point
 /// where counting began, which together count as one write.
 fn counted_writes(item: &Item) -> usize {
-    #[cfg_attr(not(feature = "values"), expect(unused_mut, reason = "there are no counters"))]
-    let mut writes = item.dots().len();
+    let writes = item.dot_count();
     #[cfg(feature = "values")]
-    item.content().each_total(&mut |_, start| writes = writes.saturating_sub(usize::from(start.is_some())));
+    let writes = writes.saturating_sub(item.content().started_totals());
     writes
 }

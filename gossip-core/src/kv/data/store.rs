@@ -1,14 +1,19 @@
 //! The in-memory storage of the key-value store. Keys with content are kept in an index that supports set
 //! reconciliation with other members. Tombstones and expired entries (*dead entries*) are kept separately.
 
+mod large;
+mod written;
+
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::{BTreeSet, SmallVec};
+use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
+use gossip_crdt::internal::IncrementalExt as _;
 use gossip_crdt::{Dot, Stamp};
 use gossip_reconcile::{HashKey, Index, KeyRange, Slot};
 
+pub(crate) use self::written::Locations;
 use super::dead_entries::{DeadEntries, DeadEntry};
 use super::dot_index::{DotIndex, Location, WRITER_BYTES};
 use super::item::{Item, StoredItem};
@@ -16,11 +21,10 @@ use super::key::Key;
 use super::size::{Size, memory_of};
 use crate::budget::KEY_SLOT_BYTES;
 use crate::identity::Identity;
-use crate::kv::{Scope, Version};
+use crate::kv::Version;
 use crate::time::Instant;
 use crate::wire::ClusterKey;
 use crate::wire::kv::inquiry::Fate;
-use crate::wire::kv::{Entry, State};
 
 /// Where to store a plain value that needs no merge.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +51,8 @@ pub(crate) struct Store {
     expiring: BTreeSet<(Instant, Key)>,
     /// The sum of the hashes of all writes referenced by keys in `index`.
     fingerprint: u64,
+    /// The part of `fingerprint` that each large set or map contributes, by slot. These are the indexed items.
+    large_sums: BTreeMap<u32, u64>,
     /// The sum of the hashes of all writes referenced by tombstones.
     deleted_sum: u64,
     /// The number of keys that are visible to the application.
@@ -81,6 +87,7 @@ impl Store {
             expired_writes: 0,
             expiring: BTreeSet::new(),
             fingerprint: 0,
+            large_sums: BTreeMap::new(),
             deleted_sum: 0,
             live: 0,
             deleted_counters: 0,
@@ -229,38 +236,16 @@ impl Store {
         }
     }
 
-    /// Returns the keys that reference any of the writer's writes in `first..=last`. Each key is returned once,
-    /// with the lowest such counter, in ascending counter order.
-    pub(crate) fn written(
-        &self,
-        writer: Identity,
-        first: u64,
-        last: u64,
-    ) -> impl Iterator<Item = (u64, &Key, Cow<'_, Item>)> + use<'_> {
-        let places = self.dot_index.range(writer, first, last);
-        let dot_index =
-            places.filter_map(|(counter, place)| self.resolve(place).map(|(key, item)| (counter, key, item)));
-        dot_index.filter(move |(counter, _, item)| !item.shows_any(writer, first, *counter))
-    }
-
-    /// Like [`Self::written`], but returns the keys in wire format without copying them, and stops at the first key
-    /// that holds anything other than a single plain value.
-    pub(crate) fn written_plain(&self, writer: Identity, first: u64, last: u64) -> impl Iterator<Item = Entry<'_>> {
-        self.dot_index.range(writer, first, last).map_while(move |(counter, place)| {
-            let Location::Live(slot) = place else { return None };
-            let StoredItem::Plain { stamp, value, .. } = self.at(slot)? else { return None };
-            let key = self.index.key(slot)?;
-            let state = State::Value { stamp: stamp.to_u64(), value };
-            Some(Entry { writer, counter, own: key.scope() != Scope::Shared, expires: None, key: key.name(), state })
-        })
-    }
-
     /// Replaces a key's item. For a tombstone or an expired entry, `check_at` must be the time of its first garbage
     /// collection check. Otherwise it must be `None`.
     pub(crate) fn put(&mut self, key: &Key, item: Item, check_at: Option<Instant>) {
-        let slot = self.remove_item(key);
         self.revision += 1;
         self.mark_changed(key);
+        if let Some(slot) = self.large_slot(key, &item).filter(|_| check_at.is_none()) {
+            return self.put_large(slot, key, item);
+        }
+
+        let slot = self.remove_item(key);
         let dots = item.dots();
         let place = if let Some(check_at) = check_at {
             if slot.is_some() {
@@ -276,22 +261,33 @@ impl Store {
             }
             Location::Deleted(self.dead_entries.insert(key, &item, check_at))
         } else {
-            let version = self.version_of(&dots, item.heads().len());
+            let (heads, others) = dots.split_at(item.heads().len());
+            let others = (!others.is_empty()).then(|| self.sum(others));
+            let version = version_of(heads, others);
             let slot = match slot {
                 Some(slot) => self.index.set_version(slot, &version).then_some(slot),
                 None => self.index.insert(key.clone(), &version),
             };
             let Some(slot) = slot else { return };
-            self.fingerprint = self.fingerprint.wrapping_add(self.sum(&dots));
-            if let Some(at) = item.expires.filter(|_| item.is_visible()) {
-                self.expiring.insert((at, key.clone()));
+            let sum = self.sum(heads).wrapping_add(others.unwrap_or(0));
+            self.fingerprint = self.fingerprint.wrapping_add(sum);
+            if item.is_indexed() {
+                self.large_sums.insert(slot.to_u32(), sum);
             }
-            let stored = StoredItem::new(item, |writer| self.dot_index.name(writer));
-            self.count(key, &stored, dots.len(), |sum, part| *sum += part);
-            *self.item_mut(slot) = Some(stored);
+            self.occupy(slot, key, item, dots.len());
             Location::Live(slot)
         };
         dots.iter().for_each(|dot| self.dot_index.insert(dot, place));
+    }
+
+    /// Stores an item that references `writes` writes in its key's empty slot.
+    fn occupy(&mut self, slot: Slot, key: &Key, item: Item, writes: usize) {
+        if let Some(at) = item.expires.filter(|_| item.is_visible()) {
+            self.expiring.insert((at, key.clone()));
+        }
+        let stored = StoredItem::new(item, |writer| self.dot_index.name(writer));
+        self.count(key, &stored, writes, |sum, part| *sum += part);
+        *self.item_mut(slot) = Some(stored);
     }
 
     /// Updates the store's totals for a key that has content. `apply` either adds or subtracts.
@@ -345,7 +341,7 @@ impl Store {
     ) -> Option<Dot<Identity>> {
         self.revision += 1;
         self.mark_changed(&key);
-        let version = self.version_of(&[write], 1);
+        let version = version_of(&[write], None);
         let slot = match place {
             PlainPlace::New => self.index.insert(key, &version),
             PlainPlace::Replaces(slot) => self.index.set_version(slot, &version).then_some(slot),
@@ -415,6 +411,9 @@ impl Store {
         let dots = if let Some(slot) = slot {
             let stored = self.items[slot.index()].take()?;
             let dots = stored.dots();
+            if cfg!(feature = "values") {
+                self.large_sums.remove(&slot.to_u32());
+            }
             if let StoredItem::Rich(item) = &stored
                 && let Some(at) = item.expires
             {
@@ -495,22 +494,21 @@ impl Store {
     fn sum(&self, dots: &[Dot<Identity>]) -> u64 {
         dots.iter().fold(0, |sum, dot| sum.wrapping_add(self.hashes.head(dot.writer, dot.counter)))
     }
+}
 
-    /// Returns the byte string that identifies a key's state in the set reconciliation index. `dots` are the writes
-    /// that make up the key, and the first `heads` of them are its latest writes.
-    fn version_of(&self, dots: &[Dot<Identity>], heads: usize) -> SmallVec<u8, 64> {
-        let mut version = SmallVec::new();
-        let (heads, others) = dots.split_at(heads);
-        for head in heads {
-            version.extend(head.writer.id.as_bytes());
-            version.extend(&head.writer.generation.to_be_bytes());
-            version.extend(&head.counter.to_be_bytes());
-        }
-        if !others.is_empty() {
-            version.extend(&self.sum(others).to_be_bytes());
-        }
-        version
+/// Returns the byte string that identifies a key's state in the set reconciliation index. `others` is the sum of the
+/// hashes of the key's writes that are not among its `heads`, if there are any.
+fn version_of(heads: &[Dot<Identity>], others: Option<u64>) -> SmallVec<u8, 64> {
+    let mut version = SmallVec::new();
+    for head in heads {
+        version.extend(head.writer.id.as_bytes());
+        version.extend(&head.writer.generation.to_be_bytes());
+        version.extend(&head.counter.to_be_bytes());
     }
+    if let Some(sum) = others {
+        version.extend(&sum.to_be_bytes());
+    }
+    version
 }
 
 /// Appends a key to the list of changed keys. A large list is deduplicated before it is reallocated.

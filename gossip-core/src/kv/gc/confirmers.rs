@@ -19,7 +19,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use gossip_crdt::Codec as _;
-use gossip_crdt::internal::DeletedCount;
+use gossip_crdt::internal::{CountsExt as _, DeletedCount};
 
 use crate::identity::{Identity, NodeId};
 use crate::kv::retire::HORIZON;
@@ -53,9 +53,9 @@ pub(super) struct PurgeConditions {
 
 /// Whether a key's deleted counters use enough space to be purged early: there are at least two (as in a CRDT map of
 /// counters), and together they take up at least a quarter of the maximum value size.
-pub(super) fn is_bloated<P>(cx: &Cx<'_, P>, deleted: &[DeletedCount<Identity>]) -> bool {
-    let bytes: usize = deleted.iter().map(|count| count.bytes).sum();
-    deleted.len() > 1 && bytes >= cx.config.kv.max_value.min(cx.budget.value) / 4
+pub(super) fn is_bloated<P>(cx: &Cx<'_, P>, content: &Content) -> bool {
+    let (counters, bytes) = content.deleted_size();
+    counters > 1 && bytes >= cx.config.kv.max_value.min(cx.budget.value) / 4
 }
 
 /// Whether the process that writes as `writer` may still be running: it is the current generation of another member
@@ -68,12 +68,7 @@ pub(in crate::kv) fn may_be_running<P: Peer>(cx: &Cx<'_, P>, writer: Identity) -
 impl<P: Peer> KvMut<'_, P> {
     /// Collects the facts that determine who must confirm the deletion of a key's counters. `age` is the time since the
     /// whole key was deleted, or `None` if it has not been deleted.
-    pub(super) fn conditions(
-        &self,
-        content: &Content,
-        deleted: &[DeletedCount<Identity>],
-        age: Option<Duration>,
-    ) -> PurgeConditions {
+    pub(super) fn conditions(&self, content: &Content, age: Option<Duration>) -> PurgeConditions {
         let Self { state, cx, .. } = self;
         let used = state.store.size();
         let max_entries = cx.config.kv.max_entries;
@@ -83,7 +78,7 @@ impl<P: Peer> KvMut<'_, P> {
         let max_value = cx.config.kv.max_value.min(cx.budget.value);
         let is_large = content.size() + MIN_LEDGER_DISTANCE.max(max_value / 2) > max_value;
         PurgeConditions {
-            is_space_low: is_half_full || has_many || is_low_on_writer_slots || is_bloated(cx, deleted),
+            is_space_low: is_half_full || has_many || is_low_on_writer_slots || is_bloated(cx, content),
             is_near_ledger: is_low_on_writer_slots || is_large || state.retirement.has_had_ledger,
             is_past_horizon: age.is_some_and(|age| age >= HORIZON),
         }

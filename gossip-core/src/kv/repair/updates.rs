@@ -43,7 +43,7 @@ impl<P: Peer> KvState<P> {
             return Err(EntryError::Malformed);
         };
         // An entry can contain writes later than the one that identifies it, so check them all.
-        if is_full && item.dots().iter().all(|dot| self.context.contains(dot)) {
+        if is_full && self.store.dots_beyond_stored(&key, &item).iter().all(|dot| self.context.contains(dot)) {
             cx.stats.kv_duplicates += 1;
             return Ok(None);
         }

@@ -6,8 +6,9 @@
 
 use alloc::vec::Vec;
 
-use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
-use gossip_crdt::{Change, Codec as _, Context, Dot, Value as _};
+use gossip_collections::{BTreeMap, BTreeSet};
+use gossip_crdt::internal::IncrementalExt as _;
+use gossip_crdt::{Change, Codec as _, Dot};
 
 use crate::identity::{Identity, NodeId};
 use crate::kv::Blob;
@@ -41,11 +42,9 @@ struct PendingChange {
     removed: BTreeSet<Dot<Identity>>,
 }
 
-/// The state of a large item before a write, reduced to the fields that [`PendingChanges`] needs to track the change.
+/// The state of a large item before a write.
 pub(in crate::kv) struct PreviousState {
-    heads: SmallVec<Dot<Identity>, 2>,
-    dots: SmallVec<Dot<Identity>, 2>,
-    has_ttl: bool,
+    item: Item,
     is_expired: bool,
 }
 
@@ -53,23 +52,9 @@ impl PreviousState {
     /// Captures the state of `item` before a write. Returns `None` if the item is too small for its changes to be
     /// tracked.
     pub(in crate::kv) fn new(item: &Item, now: Instant) -> Option<Self> {
-        is_at_least(item, MIN_LARGE_ITEM_SIZE).then(|| Self {
-            heads: SmallVec::from(item.heads()),
-            dots: item.dots(),
-            has_ttl: item.expires.is_some(),
-            is_expired: is_expired_entry(item, now),
-        })
+        (item.size() >= MIN_LARGE_ITEM_SIZE)
+            .then(|| Self { item: item.clone(), is_expired: is_expired_entry(item, now) })
     }
-}
-
-/// Whether the item's encoding is at least `len` bytes long.
-///
-/// Every dot is encoded with a node id. In a large set or map, these ids alone can reach `len` bytes, in which case the
-/// full size does not need to be computed.
-fn is_at_least(item: &Item, len: usize) -> bool {
-    let mut id_bytes = 0;
-    item.content().dots(&mut |writer, _| id_bytes += writer.id.as_bytes().len());
-    id_bytes >= len || item.size() >= len
 }
 
 impl PendingChanges {
@@ -97,23 +82,25 @@ impl PendingChanges {
         };
 
         let last_tracked_write = Dot::new(write.writer, change.last_counter);
-        change.base.extend(before.heads.iter().copied().filter(|head| *head != last_tracked_write));
+        change.base.extend(before.item.heads().iter().copied().filter(|head| *head != last_tracked_write));
 
         // A change cannot depend on a write that this node has not sent yet, because no other member has that write.
         let is_unsent = |dot: &Dot<Identity>| dot.writer == write.writer && dot.counter >= change.first_counter;
         // Send the whole key if it had expired, because receivers may have dropped it. Also send a deletion in full, so
         // that receivers recognise it as a deletion and do not let it affect the key's TTL.
-        let needs_whole_key = before.is_expired || after.is_deletion() || !after.is_visible() && before.has_ttl;
+        let needs_whole_key =
+            before.is_expired || after.is_deletion() || !after.is_visible() && before.item.expires.is_some();
         if needs_whole_key || self.by_key.len() == MAX_TRACKED_KEYS || change.base.iter().any(is_unsent) {
             return;
         }
 
         change.last_counter = write.counter;
-        let remaining: Context<_> = after.dots().into_iter().collect();
-        change.removed.extend(before.dots.iter().copied().filter(|dot| !remaining.contains(dot)));
+        let candidates = before.item.dots_beyond(after);
+        let remaining = after.referenced_among(&candidates);
+        change.removed.extend(candidates.iter().copied().filter(|dot| !remaining.contains(dot)));
         // While broadcasts are blocked, every overwrite adds to `removed`. Once those dots alone are larger than the
         // item, the change saves nothing.
-        if is_at_least(after, change.removed.len() * size_of::<NodeId>()) {
+        if after.size() >= change.removed.len() * size_of::<NodeId>() {
             self.by_key.insert(key.clone(), change);
         }
     }
@@ -129,7 +116,12 @@ impl PendingChanges {
 
         let last_write = Dot::new(*writer, *last_counter);
         let bytes = Change::<Identity, Blob>::new(item, last_write, *first_counter, base, removed)?.to_bytes();
-        is_at_least(item, bytes.len() + 1).then_some(bytes)
+        (item.size() > bytes.len()).then_some(bytes)
+    }
+
+    /// Stops tracking a key, so that its unsent writes need the whole key.
+    pub(in crate::kv) fn remove(&mut self, key: &Key) {
+        self.by_key.remove(key);
     }
 
     /// Removes the changes that have been broadcast completely, meaning that none of their writes has a counter above
