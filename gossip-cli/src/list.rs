@@ -1,11 +1,13 @@
 //! Parses comma-separated lists. Spaces around items and empty items are ignored, as in `a, b` and `a,`.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+use clap::builder::ValueParser;
 use clap::{Arg, ArgMatches, Command};
 
-/// Marks a word, to find it among the parsed values. No argument of a process contains it.
-const MARK: &str = "\0";
+/// Separates a word from its index, by which it is found among the parsed values. No argument of a process contains it.
+const MARK: char = '\0';
 
 /// Splits a list. A text without any item is returned whole, so that the caller refuses it as a wrong item.
 pub(crate) fn items(text: &str) -> Vec<&str> {
@@ -15,19 +17,22 @@ pub(crate) fn items(text: &str) -> Vec<&str> {
 
 /// Tidies the lists of a command line, because clap cannot drop an empty item. Other words stay as they are.
 pub(crate) fn tidy_arguments(program: impl Fn() -> Command, mut words: Vec<OsString>) -> Vec<OsString> {
-    let candidates: Vec<(usize, String)> =
+    let mut candidates: BTreeMap<usize, String> =
         words.iter().enumerate().filter_map(|(index, word)| Some((index, tidied(word.to_str()?)?))).collect();
     if candidates.is_empty() {
         return words;
     }
 
-    let mut lenient = with_any_items(program());
-    for (index, tidy) in candidates {
-        // Only the parser knows which argument a word belongs to.
-        let mut marked = words.clone();
-        marked[index].push(MARK);
-        let parsed = lenient.try_get_matches_from_mut(marked);
-        if parsed.is_ok_and(|matches| has_marked_list(&lenient, &matches)) {
+    // Only the parser knows which argument a word belongs to.
+    let mut marked = words.clone();
+    for index in candidates.keys() {
+        marked[*index].push(format!("{MARK}{index}"));
+    }
+    let mut lenient = with_any_values(program());
+    let Ok(matches) = lenient.try_get_matches_from_mut(marked) else { return words };
+
+    for index in marks_in_lists(&lenient, &matches) {
+        if let Some(tidy) = candidates.remove(&index) {
             words[index] = tidy.into();
         }
     }
@@ -46,20 +51,24 @@ fn is_list(arg: &Arg) -> bool {
     arg.get_value_delimiter().is_some()
 }
 
-/// Lets each list accept any text as an item.
-fn with_any_items(command: Command) -> Command {
-    let relax = |arg: Arg| if is_list(&arg) { arg.value_parser(clap::value_parser!(String)) } else { arg };
-    command.mut_args(relax).mut_subcommands(with_any_items)
+/// Lets each argument accept any value, so that no mark makes the command line invalid.
+fn with_any_values(command: Command) -> Command {
+    let relax =
+        |arg: Arg| if arg.get_action().takes_values() { arg.value_parser(ValueParser::os_string()) } else { arg };
+    command.mut_args(relax).mut_subcommands(with_any_values)
 }
 
-fn has_marked_list(command: &Command, matches: &ArgMatches) -> bool {
+/// Returns the indices of the marked words that were parsed as lists.
+fn marks_in_lists(command: &Command, matches: &ArgMatches) -> Vec<usize> {
     let lists = command.get_arguments().filter(|arg| is_list(arg));
-    let mut values = lists.filter_map(|arg| matches.get_raw(arg.get_id().as_str())).flatten();
-    if values.any(|value| value.to_string_lossy().ends_with(MARK)) {
-        return true;
+    let items = lists.filter_map(|arg| matches.get_raw(arg.get_id().as_str())).flatten();
+    let mut indices: Vec<usize> = items.filter_map(|item| item.to_str()?.split_once(MARK)?.1.parse().ok()).collect();
+    if let Some((name, inner)) = matches.subcommand()
+        && let Some(subcommand) = command.find_subcommand(name)
+    {
+        indices.extend(marks_in_lists(subcommand, inner));
     }
-    let Some((name, inner)) = matches.subcommand() else { return false };
-    command.find_subcommand(name).is_some_and(|subcommand| has_marked_list(subcommand, inner))
+    indices
 }
 
 #[cfg(test)]
@@ -84,5 +93,14 @@ mod tests {
         ] {
             assert_eq!(tidy_arguments(Cli::command, words(typed)), words(tidy));
         }
+    }
+
+    #[test]
+    fn a_value_that_is_invalid_with_a_mark_does_not_prevent_tidying() {
+        let program = || {
+            let list = Arg::new("list").long("list").value_delimiter(',');
+            Command::new("x").arg(list).arg(Arg::new("choice").value_parser(["c, d"]))
+        };
+        assert_eq!(tidy_arguments(program, words("x|c, d|--list|a, b")), words("x|c, d|--list|a,b"));
     }
 }
