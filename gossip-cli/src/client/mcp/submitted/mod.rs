@@ -4,28 +4,25 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use gossip_api::current::{GetReadiness, ListTasks, ShowTask, Task, WatchTask};
+use gossip_api::current::{GetReadiness, ShowTask, Task, WatchTask};
 use serde_json::{Value, json};
-use tokio::sync::{Mutex, RwLock, RwLockReadGuard, Semaphore};
-use tokio::task::JoinHandle;
+use tokio::sync::{Mutex, Notify, RwLock, RwLockReadGuard};
 use tokio::time::{Instant, sleep};
 
 use super::super::http::Client;
 use super::super::reply::Reply;
 use super::answer::ITEMS;
 use super::backlog::Backlog;
-use super::link::{DISCOVERY_TIME, Link, RECONNECT};
+use super::link::{DISCOVERY_TIME, Link};
 use super::results::Results;
 use super::store::Store;
 use crate::exit::{Failure, Kind};
 use crate::task;
 
-/// Maximum number of tasks that have a connection of their own. A sweep finds the ends of the others.
-const MAX_FOLLOWED: usize = 4;
-/// Minimum pause between two sweeps.
-const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
-/// Further pause for each open task, since the agent lists them all.
-const SWEEP_PAUSE_PER_TASK: Duration = Duration::from_micros(500);
+mod follower;
+
+/// Pause between two rounds of looks at the lost tasks.
+const LOST_INTERVAL: Duration = Duration::from_millis(500);
 /// Time for which a lost task is still looked for.
 const LOST_SECONDS: u64 = 24 * 60 * 60;
 /// Pause after each look at a lost task.
@@ -37,7 +34,8 @@ pub(super) struct Submitted {
     store: Store,
     /// The agent limits the number of open tasks.
     open: Mutex<HashMap<String, Awaited>>,
-    connections: Semaphore,
+    /// Wakes the follower when a task is added.
+    added: Notify,
     /// Read while a submission is in flight. Its task may be offered before its id is known here.
     submitting: RwLock<()>,
 }
@@ -51,7 +49,6 @@ struct Awaited {
     known_by: Instant,
     /// The time at which it was reported as lost, in Unix seconds.
     lost_at: Option<u64>,
-    follower: JoinHandle<()>,
 }
 
 impl Awaited {
@@ -64,35 +61,22 @@ impl Submitted {
     pub(super) fn new(link: Link, notices: Backlog, store: &Store) -> Self {
         let results = Results::new(notices, store.part("long"));
         let store = store.part("awaited");
-        let connections = Semaphore::new(MAX_FOLLOWED);
-        Self { link, results, store, open: Mutex::default(), connections, submitting: RwLock::default() }
+        Self { link, results, store, open: Mutex::default(), added: Notify::new(), submitting: RwLock::default() }
     }
 
-    /// Follows the tasks of the member's earlier sessions, and begins the sweeps.
+    /// Follows the tasks of the member's earlier sessions, and those that are added later.
     pub(super) async fn start(self: &Arc<Self>) {
         let known_by = Instant::now() + DISCOVERY_TIME;
         let mut open = self.open.lock().await;
         for (number, item) in self.store.load() {
             if let (Some(id), Some(input)) = (item["task"].as_str(), item["input"].as_str()) {
-                let follower = task::spawn(Arc::clone(self).await_end(id.into()));
                 let lost_at = item["lost_at"].as_u64();
-                if lost_at.is_some() {
-                    follower.abort();
-                }
-                open.insert(id.into(), Awaited { number, input: input.into(), known_by, lost_at, follower });
+                open.insert(id.into(), Awaited { number, input: input.into(), known_by, lost_at });
             }
         }
 
         task::spawn(Arc::clone(self).look_for_lost());
-        let submitted = Arc::clone(self);
-        task::spawn(async move {
-            loop {
-                let count = u32::try_from(submitted.count().await).unwrap_or(u32::MAX);
-                sleep(SWEEP_INTERVAL + SWEEP_PAUSE_PER_TASK * count).await;
-                // The model learns of a missing agent from its calls.
-                _ = submitted.sweep().await;
-            }
-        });
+        task::spawn(follower::run(Arc::clone(self)));
     }
 
     /// Notes that a submission is in flight, until the guard is dropped.
@@ -101,18 +85,15 @@ impl Submitted {
     }
 
     /// Follows a task until it has ended.
-    pub(super) async fn add(self: &Arc<Self>, id: &str, input: &str) {
+    pub(super) async fn add(&self, id: &str, input: &str) {
         let mut open = self.open.lock().await;
         if open.contains_key(id) {
             return;
         }
         let number = open.values().map(|awaited| awaited.number + 1).max().unwrap_or(0);
         self.store.put(number, &json!({ "task": id, "input": input }));
-        let follower = task::spawn(Arc::clone(self).await_end(id.into()));
-        open.insert(
-            id.into(),
-            Awaited { number, input: input.into(), known_by: Instant::now(), lost_at: None, follower },
-        );
+        open.insert(id.into(), Awaited { number, input: input.into(), known_by: Instant::now(), lost_at: None });
+        self.added.notify_one();
     }
 
     pub(super) async fn contains(&self, task: &str) -> bool {
@@ -141,54 +122,23 @@ impl Submitted {
     pub(super) async fn forget(&self, task: &str) {
         if let Some(awaited) = self.open.lock().await.remove(task) {
             self.store.remove(awaited.number);
-            awaited.follower.abort();
         }
         self.results.withdraw(task);
     }
 
-    /// Follows a task, also across restarts of the agent. Its removal from the open tasks aborts this.
-    async fn await_end(self: Arc<Self>, task: String) {
-        let _connection = self.connections.acquire().await;
-        loop {
-            let mut state = Reply::<Task>::default();
-            match async { follow(&self.link.client()?, &task, &mut state).await }.await {
-                Ok(true) => self.update(&task, Ok(state)).await,
-                Ok(false) => {}
-                // An agent that refuses waits still answers this.
-                Err(_) => self.look(&task).await,
-            }
-            sleep(RECONNECT).await;
-        }
-    }
-
-    /// Looks at each task that the agent does not list as unfinished.
-    async fn sweep(&self) -> Result<(), Failure> {
-        let mut ids = self.ids(|awaited| !awaited.is_lost()).await;
-        if ids.len() <= MAX_FOLLOWED {
-            return Ok(());
-        }
-
-        let client = self.link.client()?;
-        let counts = client.call(&ListTasks { limit: Some(0), ..ListTasks::default() }).await?.typed.counts;
-        let limit = counts.map(|counts| (counts.waiting + counts.running) as u64);
-        let listed = client.call(&ListTasks { limit, ..ListTasks::default() }).await?.typed.tasks;
-        for task in listed.iter().filter(|task| !task.state.has_ended()) {
-            ids.remove(&task.task);
-        }
-        for task in ids {
-            self.look(&task).await;
-        }
-        Ok(())
-    }
-
     async fn look(&self, task: &str) {
         let Ok(client) = self.link.client() else { return };
-        let state = client.call(&ShowTask { task: task.into() }).await;
-        // A member that has not joined cannot tell whether a task is lost.
-        if state.is_err() && client.call(&GetReadiness).await.is_err_and(|failure| failure.kind == Kind::NotReady) {
-            return;
+        match client.call(&ShowTask { task: task.into() }).await {
+            Ok(state) => self.update(task, Ok(state)).await,
+            Err(failure) => self.handle_refusal(&client, task, failure).await,
         }
-        self.update(task, state).await;
+    }
+
+    async fn handle_refusal(&self, client: &Client, task: &str, refusal: Failure) {
+        // A member that has not joined cannot tell whether a task is lost.
+        if !client.call(&GetReadiness).await.is_err_and(|failure| failure.kind == Kind::NotReady) {
+            self.update(task, Err(refusal)).await;
+        }
     }
 
     /// Makes the event for `wait`, if the agent's answer says that the task is over.
@@ -211,7 +161,6 @@ impl Submitted {
         }
 
         self.store.remove(awaited.number);
-        awaited.follower.abort();
         open.remove(task);
     }
 
@@ -219,13 +168,12 @@ impl Submitted {
         self.results.announce(task, &json!({ "task": task, "input": awaited.input, "state": "lost", "why": why }));
         awaited.lost_at = Some(unix_seconds());
         self.store.put(awaited.number, &json!({ "task": task, "input": awaited.input, "lost_at": awaited.lost_at }));
-        awaited.follower.abort();
     }
 
     /// Looks at the lost tasks in turn, since a member that has one may return. Never ends.
     async fn look_for_lost(self: Arc<Self>) {
         loop {
-            sleep(SWEEP_INTERVAL).await;
+            sleep(LOST_INTERVAL).await;
             for task in self.ids(Awaited::is_lost).await {
                 self.look(&task).await;
                 sleep(LOST_PAUSE).await;
