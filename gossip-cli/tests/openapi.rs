@@ -50,6 +50,7 @@ fn every_answer_fits_its_schema() {
         ("get", "/v1/key", "?key=e", Value::Null),
         ("get", "/v1/key", "?key=m", Value::Null),
         ("get", "/v1/keys", "", Value::Null),
+        ("get", "/v1/keys", "?limit=1", Value::Null),
         ("get", "/v1/members", "?all=true", Value::Null),
         ("get", "/v1/members", "?why=", Value::Null),
         ("get", "/v1/rtt", "", Value::Null),
@@ -80,6 +81,8 @@ fn every_answer_fits_its_schema() {
         ("get", "/v1/tasks", "", Value::Null),
         ("get", "/v1/tasks/workers", "", Value::Null),
         ("delete", "/v1/key", "?key=x", Value::Null),
+        ("delete", "/v1/keys", "?prefix=y&wait=all&timeout_ms=20000", Value::Null),
+        ("delete", "/v1/keys", "?prefix=none", Value::Null),
         ("post", "/v1/leave", "", Value::Null),
     ];
     for (method, path, query, body) in calls {

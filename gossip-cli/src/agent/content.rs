@@ -1,5 +1,7 @@
 //! Converts the content of keys for the API, and applies changes to it.
 
+use std::collections::BTreeSet;
+
 use gossip_api::current::{self as api, Entry, Sibling, Value, ValueType, millis};
 use gossip_core::Identity;
 use gossip_core::kv::crdt::{Sketch, Stamp, Value as _};
@@ -48,6 +50,29 @@ pub(super) fn content(holding: StoredKey<'_>) -> api::Typed {
         register.also = holding.content().kinds().filter(|it| !matches!(it, Typed::Register(_))).map(typed).collect();
     }
     register
+}
+
+/// The part of a value that a change names: some fields of a map, some elements of a set, or all of another type.
+pub(super) fn changed(content: &Content, change: &Change) -> Option<api::Typed> {
+    let held = content.kinds().find(|typed| type_of(typed).name() == change.name())?;
+    let value = match (held, change) {
+        (Typed::Set(set), Change::Set(edit)) => named_elements(edit, |element| set.contains(element)),
+        (Typed::StrictSet(set), Change::StrictSet(edit)) => named_elements(edit, |element| set.contains(element)),
+        (Typed::Map(map), Change::Map(changes)) => {
+            let field = |(name, change): (&String, &Option<Change>)| {
+                Some((name.clone(), changed(map.get(&blob(name))?, change.as_ref()?)?))
+            };
+            Value::Fields(changes.iter().filter_map(field).collect())
+        }
+        _ => return Some(typed(held)),
+    };
+    Some(api::Typed { kind: type_of(held), value: Some(value), ..api::Typed::default() })
+}
+
+/// The elements of an edit that a set contains, in ascending order.
+fn named_elements(edit: &Edit, contains: impl Fn(&Blob) -> bool) -> Value {
+    let named: BTreeSet<Blob> = edit.added().iter().chain(edit.removed()).map(blob).filter(contains).collect();
+    Value::Elements(named.iter().map(|element| element.to_vec().into()).collect())
 }
 
 /// Estimates the memory of a value in bytes, to limit how much is copied under one lock of the node.
@@ -224,7 +249,7 @@ mod tests {
 
     use super::*;
 
-    fn changed(changes: &[Change]) -> Node<u64> {
+    fn node_with(changes: &[Change]) -> Node<u64> {
         let me = Identity::new(NodeId::from_name("a"), 1);
         let mut node = Node::new(me, 1, Config::local(), [1; 32], Instant::ZERO).unwrap();
         let mut kv = node.kv_mut(Instant::ZERO);
@@ -249,14 +274,14 @@ mod tests {
             json!({ "type": "strict-flag", "value": false }),
         ];
         for expected in changes {
-            assert_eq!(row(&changed(&[serde_json::from_value(expected.clone()).unwrap()])), expected);
+            assert_eq!(row(&node_with(&[serde_json::from_value(expected.clone()).unwrap()])), expected);
         }
     }
 
     #[test]
     fn other_types_stand_beside_the_first_and_can_be_changed() {
         let changes = [Change::Counter(2), Change::Flag(true), Change::Register("x".to_string().into())];
-        let node = changed(&changes);
+        let node = node_with(&changes);
         let row = row(&node);
         assert_eq!((&row["type"], &row["value"]), (&"register".into(), &"x".into()));
         assert_eq!(row["also"], json!([{ "type": "counter", "value": 2 }, { "type": "flag", "value": true }]));
@@ -268,7 +293,7 @@ mod tests {
     #[test]
     fn a_field_of_another_type_is_found_in_a_map() {
         let field = |change| Change::of_field(Some(change), &["a".into(), "b".into()]).unwrap();
-        let content = changed(&[field(Change::Max(1))]).kv().content(Scope::Shared, b"k").unwrap();
+        let content = node_with(&[field(Change::Max(1))]).kv().content(Scope::Shared, b"k").unwrap();
         let expected = Misfit { path: vec!["a".into(), "b".into()], found: "max", wanted: "min" };
         assert_eq!(misfit(&content, &field(Change::Min(1))), Some(expected));
         assert_eq!(misfit(&content, &field(Change::Max(2))), None);

@@ -1,6 +1,7 @@
 //! The key-value store: reading, writing, listing, watching and comparing keys.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use super::values::Typed;
 use crate::change::{Change, Stored};
@@ -42,7 +43,8 @@ parameters! {
 
     /// List keys and values.
     ///
-    /// A long list is sent in chunks. Keys that are written or deleted in the meantime may be missing.
+    /// Shared keys come first, in ascending order, followed by the own keys of each member. A long list is sent in
+    /// chunks. Keys that are written or deleted in the meantime may be missing.
     pub struct ListKeys {
         /// Only keys with this prefix; @NAME/ selects the own keys of member NAME.
         pub prefix: Option<String>,
@@ -50,6 +52,36 @@ parameters! {
         pub own: bool,
         /// Respond immediately from the keys that this agent has. Otherwise status 503 means that it may be missing some.
         pub local: bool,
+        /// Start after this key, which need not exist. To read the next page, pass `next` from the previous response.
+        pub after: Option<String>,
+        /// Maximum number of entries.
+        pub limit: Option<NonZeroU64>,
+        /// Maximum size of the entries, in bytes of JSON. The first entry is returned even if it is larger.
+        pub max_bytes: Option<NonZeroU64>,
+    }
+
+    /// Delete all keys with a prefix.
+    ///
+    /// The deletion is not atomic: keys that are written in the meantime may remain. Internal keys are never deleted.
+    /// Status 503 means that this agent may be missing keys, and has deleted none.
+    #[non_exhaustive]
+    pub struct DeleteKeys {
+        /// The prefix, which may not be empty; @NAME/ selects the own keys of member NAME.
+        pub prefix: String,
+        /// Use this member's own keys.
+        pub own: bool,
+        /// Start after this key. To continue a deletion, pass `next` from the previous response.
+        pub after: Option<String>,
+        /// Maximum number of keys to delete.
+        pub limit: Option<NonZeroU64>,
+        /// Members that must acknowledge each deletion before the agent responds: a number of other members, all live
+        /// members, or a majority of the cluster including this one. Nothing is deleted if too few are alive. After a
+        /// timeout, the remaining keys are deleted without waiting, and the response is the error `unconfirmed`.
+        #[cfg_attr(feature = "routes", schemars(regex(pattern = QUORUM)))]
+        pub wait: Option<String>,
+        /// Maximum time to wait for each batch of up to 64 deletions, in milliseconds. Only with `wait`.
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 60_000), extend("default" = 10_000)))]
+        pub timeout_ms: Option<u64>,
     }
 
     /// Stream changes of keys as they happen: one JSON object per line.
@@ -128,6 +160,10 @@ bodies! {
         /// A shared key, at most 255 bytes; it may not start with @.
         pub key: String,
         pub change: Change,
+        /// Return only the fields of a map and the elements of a set that `change` names, instead of the whole value.
+        /// This is much faster for a large value.
+        #[serde(default)]
+        pub changed_only: bool,
         /// Use this member's own keys.
         #[serde(default)]
         pub own: bool,
@@ -252,6 +288,9 @@ variants! {
 answers! {
     pub struct Entries {
         pub entries: Vec<Entry>,
+        /// The value of `after` for the next page. Only if more keys follow.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub next: Option<String>,
     }
 
     pub struct Entry {
@@ -332,6 +371,20 @@ answers! {
         /// The reason why the first of them was skipped.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub why: Option<String>,
+    }
+
+    #[non_exhaustive]
+    pub struct DeletedKeys {
+        /// Number of deleted keys.
+        pub deleted: u64,
+        /// The version of the last deletion.
+        pub version: Option<String>,
+        /// The value of `after` that continues the deletion. Only if `limit` was reached and more keys follow.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub next: Option<String>,
+        /// Acknowledgements of the last deletion, or of the first one that too few members acknowledged in time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub acks: Option<Acks>,
     }
 
     pub struct Diff {

@@ -1,13 +1,16 @@
 //! Lists keys piece by piece, so that a large map is neither copied nor locked for long.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use gossip_api::current::{Entries, Entry, Json as _, ListKeys};
 use gossip_handle::Handle;
 use hyper::body::Bytes;
+use serde_json::json;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::cursor;
 use super::selection::{PAGE_BYTES, Pages, Selection};
 use crate::agent::api::error::ApiError;
 use crate::agent::api::gate;
@@ -47,11 +50,23 @@ impl AsRef<[u8]> for Buffered {
 }
 
 pub(crate) async fn list(state: &State, request: ListKeys) -> Result<Listing, ApiError> {
-    if !request.local {
+    let ListKeys { prefix, own, local, after, limit, max_bytes } = request;
+    let after = cursor::parse(after.as_deref(), own, state.me)?;
+    if !local {
         gate::await_keys(state).await?;
     }
-    let pages = Pages::new(Selection::new(state, request.prefix, request.own)?);
-    Ok(Listing { handle: state.handle.clone(), pages, begun: false, permits: Arc::clone(&state.whole_key_lists.0) })
+    Ok(Listing {
+        handle: state.handle.clone(),
+        pages: Pages::new(Selection::new(state, prefix, own)?, after),
+        keys_left: or_unlimited(limit),
+        bytes_left: or_unlimited(max_bytes),
+        last: None,
+        permits: Arc::clone(&state.whole_key_lists.0),
+    })
+}
+
+fn or_unlimited(limit: Option<NonZeroU64>) -> usize {
+    limit.and_then(|limit| limit.get().try_into().ok()).unwrap_or(usize::MAX)
 }
 
 /// Each of the `entries` is on a line of its own, so that commands can read them one at a time.
@@ -79,8 +94,11 @@ impl Reply<Entries> for Listing {
 pub(crate) struct Listing {
     handle: Handle<SocketAddr>,
     pages: Pages,
-    /// Whether an entry was written.
-    begun: bool,
+    /// The remainders of the request's limits.
+    keys_left: usize,
+    bytes_left: usize,
+    /// The position of the last entry that was written.
+    last: Option<String>,
     permits: Arc<Semaphore>,
 }
 
@@ -99,24 +117,46 @@ impl Listing {
     fn read(&mut self, text: &mut String) -> bool {
         let mut rows = Vec::new();
         let mut len = 0;
+        let mut exceeds_limit = false;
         let more = self.handle.inspect(|node, _| {
             self.pages.next(node, |key, entry| {
+                exceeds_limit = rows.len() == self.keys_left;
+                if exceeds_limit {
+                    return false;
+                }
+                let position = cursor::format(&key, entry.scope(), entry.key());
                 let key_hex = str::from_utf8(entry.key()).is_err().then(|| digits::write(entry.key()));
                 let row = Entry { key_hex, ..content::entry(key, entry) };
                 len += size(&row);
-                rows.push(row);
-                len < PAGE_BYTES
+                rows.push((row, position));
+                len < PAGE_BYTES.min(self.bytes_left)
             })
         });
 
-        for row in rows {
-            text.push_str(if std::mem::replace(&mut self.begun, true) { ",\n" } else { "\n" });
-            text.push_str(&row.to_json().to_string());
+        let all_fit = rows.into_iter().all(|(row, position)| self.write(&row, position, text));
+        if exceeds_limit || !all_fit {
+            text.push_str(&format!("\n],\"next\":{}}}\n", json!(self.last)));
+            return false;
         }
         if !more {
             text.push_str("\n]}\n");
         }
         more
+    }
+
+    /// Adds an entry to the text. Returns false if it would exceed the limit on bytes.
+    fn write(&mut self, row: &Entry, position: String, text: &mut String) -> bool {
+        let json = row.to_json().to_string();
+        let is_first = self.last.is_none();
+        if json.len() > self.bytes_left && !is_first {
+            return false;
+        }
+        text.push_str(if is_first { "\n" } else { ",\n" });
+        text.push_str(&json);
+        self.keys_left -= 1;
+        self.bytes_left = self.bytes_left.saturating_sub(json.len());
+        self.last = Some(position);
+        true
     }
 
     /// Sends the first piece and then the rest of the list, as fast as the client reads.

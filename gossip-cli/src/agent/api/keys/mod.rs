@@ -1,6 +1,8 @@
 //! The key-value store, and the aggregates that it carries.
 
 pub(super) mod aggregates;
+mod cursor;
+pub(super) mod deletion;
 pub(super) mod diff;
 pub(super) mod import;
 pub(super) mod listing;

@@ -41,7 +41,7 @@ impl Selection {
         let last = last.map(|(of, key)| (*of, key.as_slice()));
         // A prefix such as `@` or `@web` selects own keys of several members. These sort after all shared keys.
         let is_own_only = scope.is_none() && !self.prefix.is_empty();
-        let (all, rest) = match last.or(is_own_only.then_some(AFTER_SHARED_KEYS)) {
+        let (all, rest) = match last.max(is_own_only.then_some(AFTER_SHARED_KEYS)) {
             None => (Some(kv.keys(scope, prefix.as_bytes())), None),
             Some(last) => (None, Some(kv.keys_after(scope, prefix.as_bytes(), last))),
         };
@@ -109,9 +109,10 @@ pub(crate) struct Pages {
 }
 
 impl Pages {
-    pub(crate) fn new(selection: Selection) -> Self {
+    /// Starts after the position `last`, or at the first key.
+    pub(crate) fn new(selection: Selection, last: Option<(Scope, Vec<u8>)>) -> Self {
         let shown = Shown::with_owner(selection.split_owner().map(|(owner, _)| owner));
-        Self { selection, shown, last: None }
+        Self { selection, shown, last }
     }
 
     /// Passes the keys of the next page to `take` until it returns `false`. Returns whether there was such a page.

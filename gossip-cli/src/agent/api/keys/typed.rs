@@ -15,9 +15,10 @@ use crate::agent::content::{self, Misfit, apply, has_nothing_for, misfit};
 use crate::agent::keyname;
 use crate::change::Change;
 
-/// Changes a key, and answers with its new content. A key that holds another type is left as it is.
+/// Changes a key, and answers with its new content, or with the changed part. A key that holds another type is left as it is.
 pub(crate) async fn change(state: &State, request: ChangeKey) -> Result<Written, ApiError> {
-    let ChangeKey { key: text, change, own, expires_ms, if_absent, if_version, wait, timeout_ms } = request;
+    let ChangeKey { key: text, change, changed_only, own, expires_ms, if_absent, if_version, wait, timeout_ms } =
+        request;
     change.check().map_err(ApiError::input)?;
     let wait = Wait::read(wait.as_deref(), timeout_ms)?;
     let terms = Terms::read(expires_ms, if_absent, if_version, wait.quorum)?;
@@ -44,7 +45,10 @@ pub(crate) async fn change(state: &State, request: ChangeKey) -> Result<Written,
         let stamp = kv.stamp();
         let written = kv.update_with(scope, key, &options, |content, pen| apply(content, pen, stamp, &change));
         let (version, ()) = written.map_err(|error| of_key(&text, error))?;
-        held = node.kv().key(scope, key).map(content::content);
+        held = node.kv().key(scope, key).and_then(|stored| match changed_only {
+            true => stored.with_content(|content| content::changed(content, &change)),
+            false => Some(content::content(stored)),
+        });
         Ok(version)
     };
     let written = gate::attempt(state, || state.write(&text, &terms, &mut update)).await?;

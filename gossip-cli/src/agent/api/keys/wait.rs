@@ -22,6 +22,7 @@ const MAX_TIMEOUT_MS: u64 = 60_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Wait {
     pub(crate) quorum: Option<Quorum>,
+    timeout: Duration,
     until: Instant,
 }
 
@@ -37,7 +38,13 @@ impl Wait {
             return Err(ApiError::input(format!("`timeout_ms` must be between 1 and {MAX_TIMEOUT_MS}, not {timeout}"))
                 .hint("--timeout must be between 1ms and 60s"));
         }
-        Ok(Self { quorum, until: Instant::now() + Duration::from_millis(timeout) })
+        let timeout = Duration::from_millis(timeout);
+        Ok(Self { quorum, timeout, until: Instant::now() + timeout })
+    }
+
+    /// Returns the same wait, with its time beginning now.
+    pub(super) fn restarted(self) -> Self {
+        Self { until: Instant::now() + self.timeout, ..self }
     }
 
     /// Answers once the write is on disk, and acknowledged or out of time. `key` is the key as the user wrote it.
@@ -47,7 +54,7 @@ impl Wait {
         Ok(api::Written { key, version: version.to_string(), content: None, acks })
     }
 
-    async fn acks(self, state: &State, mut awaited: Awaited<SocketAddr>) -> Acks {
+    pub(super) async fn acks(self, state: &State, mut awaited: Awaited<SocketAddr>) -> Acks {
         let enough = tokio::time::timeout_at(self.until, awaited.enough()).await.unwrap_or(false);
         let (have, missing) = awaited.have_and_missing();
         let [have, missing] =
@@ -58,7 +65,13 @@ impl Wait {
 
 /// Turns the answer to a write into an error if too few members have acknowledged it.
 pub(crate) fn confirmed(written: api::Written) -> Result<api::Written, ApiError> {
-    let Some(Acks { enough: false, have, missing }) = &written.acks else { return Ok(written) };
+    check_acks(written.acks.as_ref()).map_err(|error| error.with_answer(&written))?;
+    Ok(written)
+}
+
+/// Fails if too few members have acknowledged a write.
+pub(super) fn check_acks(acks: Option<&Acks>) -> Result<(), ApiError> {
+    let Some(Acks { enough: false, have, missing }) = acks else { return Ok(()) };
     let shortfall = if missing.is_empty() {
         "too few members with a store are alive to acknowledge it".into()
     } else {
@@ -67,7 +80,7 @@ pub(crate) fn confirmed(written: api::Written) -> Result<api::Written, ApiError>
     };
     let failure = Failure::unacknowledged(format!("written, but {shortfall}"))
         .hint("the write is not rolled back and continues to replicate; run `gossip members` to see who is alive");
-    Err(ApiError::from(failure).with_answer(&written))
+    Err(failure.into())
 }
 
 fn quorum(text: &str) -> Result<Quorum, ApiError> {

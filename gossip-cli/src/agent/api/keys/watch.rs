@@ -13,7 +13,7 @@ use super::selection::{PAGE_BYTES, Pages, Selection};
 use super::shared_lines::Lines;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::gate;
-use crate::agent::api::http::stream::{self, Source, Stream, line};
+use crate::agent::api::http::stream::{self, Source, Stream, line, text};
 use crate::agent::api::state::State;
 use crate::agent::content::{self, last_version};
 use crate::agent::keyname::Shown;
@@ -26,7 +26,7 @@ pub(crate) async fn watch(
 ) -> Result<Stream<WatchLine>, ApiError> {
     let selection = Selection::new(state, prefix, own)?;
     let run = state.run();
-    let from = from.map(|text| number_of(&run, &text)).transpose()?;
+    let from = from.map(|revision| number_of(&run, &revision)).transpose()?;
     if list && from.is_some() {
         return Err(ApiError::input("`list` and `from` cannot be used together"));
     }
@@ -40,7 +40,7 @@ pub(crate) async fn watch(
     check_kept(after, now, &changes)?;
     let first = WatchLine::Start { name: state.name.clone(), revision: format!("{run}-{after}") };
     let handle = state.handle.clone();
-    let mut pages = Pages::new(selection);
+    let mut pages = Pages::new(selection, None);
     let (scope, _) = pages.selection.in_store();
     if scope.is_none() {
         pages.shown = handle.inspect(|node, _| Shown::with_members(&node.members()));
@@ -165,7 +165,9 @@ impl Watcher {
         });
 
         list.entries += page.len();
-        let mut lines: Vec<_> = page.into_iter().map(|change| line(&WatchLine::Key(change))).collect();
+        // The lines of a page share a chunk, because each chunk has a cost on both ends of the connection.
+        let chunk: String = page.into_iter().map(|change| text(&WatchLine::Key(change)) + "\n").collect();
+        let mut lines = Vec::from_iter((!chunk.is_empty()).then(|| chunk.into_bytes().into_boxed_slice().into()));
         if list.end.is_some() {
             lines.push(line(&WatchLine::Listed { entries: list.entries, revision: format!("{run}-{after}") }));
         }
