@@ -51,6 +51,7 @@ mod limits;
 mod load;
 mod maelstrom;
 mod manual;
+mod many_keys;
 mod mcp;
 mod messages_once;
 mod metrics;

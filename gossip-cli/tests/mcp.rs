@@ -1,6 +1,7 @@
 //! `gossip mcp`, as an AI agent uses it: one JSON-RPC message a line.
 
 mod clients;
+mod costs;
 mod delivery;
 mod faults;
 mod own_member;

@@ -1,14 +1,19 @@
 //! A binary-safe line reader with a length limit. Lines may end with LF, CRLF or CR.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, ErrorKind, Read};
+
+use memchr::memchr2;
 
 use crate::exit::Failure;
 use crate::input::{Input, too_large, unreadable};
 
+/// A line and its number.
+pub type Line = Result<(u64, Vec<u8>), Failure>;
+
 /// An iterator over lines, without their terminators, and their 1-based line numbers. It skips blank lines and a
 /// byte-order mark, converts UTF-16 to UTF-8, and stops after an error.
 pub struct Lines {
-    bytes: io::Bytes<BufReader<Box<dyn Read + Send>>>,
+    reader: BufReader<Box<dyn Read + Send>>,
     name: String,
     what: &'static str,
     max: u64,
@@ -25,21 +30,58 @@ impl Lines {
 
     fn of(reader: impl BufRead + Send + 'static, name: String, max: u64, what: &'static str) -> Result<Self, Failure> {
         let reader = gossip_text::utf8_reader(reader).map_err(|error| unreadable(&name, &error))?;
-        Ok(Self { bytes: reader.bytes(), name, what, max, number: 0, is_after_cr: false, is_over: false })
+        Ok(Self { reader, name, what, max, number: 0, is_after_cr: false, is_over: false })
+    }
+
+    /// Waits for the next line, and returns it with all further ones that need no waiting. The last batch is empty.
+    pub fn next_batch(&mut self) -> Vec<Line> {
+        let mut batch = Vec::from_iter(self.next());
+        while !self.is_over && self.has_buffered_line() {
+            batch.extend(self.line_unless_blank());
+        }
+        batch
+    }
+
+    fn has_buffered_line(&self) -> bool {
+        let buffer = self.reader.buffer();
+        let unread = buffer.strip_prefix(b"\n").filter(|_| self.is_after_cr).unwrap_or(buffer);
+        memchr2(b'\n', b'\r', unread).is_some()
+    }
+
+    fn line_unless_blank(&mut self) -> Option<Line> {
+        let line = self.line();
+        self.is_over |= line.is_err();
+        let is_blank = line.as_ref().is_ok_and(|line| line.trim_ascii().is_empty());
+        (!is_blank).then(|| line.map(|line| (self.number, line)))
     }
 
     fn line(&mut self) -> Result<Vec<u8>, Failure> {
         self.number += 1;
         let place = || format!("line {} of {}", self.number, self.name);
         let mut line = Vec::new();
-        for byte in &mut self.bytes {
-            let byte = byte.map_err(|error| unreadable(&place(), &error))?;
+        loop {
+            let buffer = match self.reader.fill_buf() {
+                Ok([]) => break,
+                Ok(buffer) => buffer,
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                Err(error) => return Err(unreadable(&place(), &error)),
+            };
             // A line is complete at its CR. Waiting for an LF would stall a pipe.
-            match (std::mem::replace(&mut self.is_after_cr, byte == b'\r'), byte) {
-                (true, b'\n') => {}
-                (_, b'\n' | b'\r') => return Ok(line),
-                _ if line.len() as u64 >= self.max => return Err(too_large(&place(), self.what, self.max)),
-                _ => line.push(byte),
+            if std::mem::take(&mut self.is_after_cr) && buffer[0] == b'\n' {
+                self.reader.consume(1);
+                continue;
+            }
+
+            let end = memchr2(b'\n', b'\r', buffer);
+            let len = end.unwrap_or(buffer.len());
+            if (line.len() + len) as u64 > self.max {
+                return Err(too_large(&place(), self.what, self.max));
+            }
+            line.extend_from_slice(&buffer[..len]);
+            self.is_after_cr = buffer.get(len) == Some(&b'\r');
+            self.reader.consume(len + usize::from(end.is_some()));
+            if end.is_some() {
+                return Ok(line);
             }
         }
         self.is_over = true;
@@ -48,14 +90,12 @@ impl Lines {
 }
 
 impl Iterator for Lines {
-    type Item = Result<(u64, Vec<u8>), Failure>;
+    type Item = Line;
 
-    fn next(&mut self) -> Option<Self::Item> {
+    fn next(&mut self) -> Option<Line> {
         while !self.is_over {
-            let line = self.line();
-            self.is_over |= line.is_err();
-            if !line.as_ref().is_ok_and(|line| line.trim_ascii().is_empty()) {
-                return Some(line.map(|line| (self.number, line)));
+            if let Some(line) = self.line_unless_blank() {
+                return Some(line);
             }
         }
         None
@@ -64,10 +104,12 @@ impl Iterator for Lines {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Cursor;
+
     use super::*;
 
     fn lines(bytes: &[u8]) -> Vec<Result<(u64, Vec<u8>), String>> {
-        let lines = Lines::of(io::Cursor::new(bytes.to_vec()), "f".into(), 8, "a line").unwrap();
+        let lines = Lines::of(Cursor::new(bytes.to_vec()), "f".into(), 8, "a line").unwrap();
         lines.map(|line| line.map_err(|failure| failure.message)).collect()
     }
 
@@ -77,6 +119,19 @@ mod tests {
         let expected = expected.map(|(number, line)| Ok((number, line.to_vec())));
         assert_eq!(lines(b"\xef\xbb\xbfa\n b \r\n\r\nc\r\r \t\n\xff\0\n12345678"), expected);
         assert_eq!(lines(b""), []);
+    }
+
+    #[test]
+    fn a_batch_ends_before_a_line_that_needs_more_input() {
+        let pieces = (&b"first\na\r\n\nb\r\nc"[..]).chain(&b"d\r"[..]).chain(&b"\ne"[..]);
+        let mut lines = Lines::of(pieces, "f".into(), 8, "a line").unwrap();
+        let mut next = || Vec::from_iter(lines.next_batch().into_iter().map(|line| line.unwrap()));
+        let batches: Vec<_> = std::iter::from_fn(|| Some(next()).filter(|batch| !batch.is_empty())).collect();
+        let line = |number, text: &str| (number, text.as_bytes().to_vec());
+        assert_eq!(
+            batches,
+            [vec![line(1, "first"), line(2, "a"), line(4, "b")], vec![line(5, "cd")], vec![line(6, "e")]]
+        );
     }
 
     #[test]

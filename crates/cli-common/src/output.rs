@@ -14,10 +14,21 @@ pub fn line(text: &str) -> Result<(), Failure> {
     bytes(format!("{text}\n").as_bytes())
 }
 
+/// Prints many lines with few system calls.
+pub fn lines(lines: impl IntoIterator<Item = String>) -> Result<(), Failure> {
+    let mut out = Buffered::default();
+    lines.into_iter().try_for_each(|text| out.line(&text))?;
+    out.flush()
+}
+
 /// Prints a value as JSON on one line.
 pub fn json(value: &impl Serialize) -> Result<(), Failure> {
+    line(&json_text(value)?)
+}
+
+fn json_text(value: &impl Serialize) -> Result<String, Failure> {
     let text = serde_json::to_string(value).map_err(|error| Failure::failed(format!("cannot write JSON: {error}")))?;
-    line(&printable_json(&text))
+    Ok(printable_json(&text))
 }
 
 /// Prints bytes as they are, except that a terminal gets control characters escaped. If the reader went away
@@ -32,18 +43,44 @@ pub fn bytes(bytes: &[u8]) -> Result<(), Failure> {
     }
 }
 
-/// Buffer for many small pieces of standard output. Without a final [`Self::flush`] the last pieces are lost.
+/// Buffer for many small pieces of standard output. Call [`Self::flush`] before you wait for anything, and at the end.
+/// Dropping the buffer flushes it too, but ignores errors.
 #[derive(Debug, Default)]
 pub struct Buffered(Vec<u8>);
 
 impl Buffered {
-    pub fn write(&mut self, text: &str) -> Result<(), Failure> {
+    /// Number of bytes at which the buffer flushes itself.
+    const FULL: usize = 64 << 10;
+
+    pub fn write(&mut self, piece: impl AsRef<[u8]>) -> Result<(), Failure> {
+        self.0.extend_from_slice(piece.as_ref());
+        if self.0.len() < Self::FULL { Ok(()) } else { self.flush() }
+    }
+
+    pub fn line(&mut self, text: &str) -> Result<(), Failure> {
         self.0.extend_from_slice(text.as_bytes());
-        if self.0.len() < 1 << 16 { Ok(()) } else { self.flush() }
+        self.write("\n")
+    }
+
+    /// Adds a value as JSON on one line.
+    pub fn json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
+        self.line(&json_text(value)?)
+    }
+
+    /// Whether everything so far has been flushed.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     pub fn flush(&mut self) -> Result<(), Failure> {
-        bytes(&std::mem::take(&mut self.0))
+        if self.is_empty() { Ok(()) } else { bytes(&std::mem::take(&mut self.0)) }
+    }
+}
+
+impl Drop for Buffered {
+    fn drop(&mut self) {
+        // Output remains only if the command has already failed.
+        _ = self.flush();
     }
 }
 
@@ -73,7 +110,7 @@ pub fn table(header: &[&str], numbers: &[&str], rows: &[Vec<String>]) -> Result<
             column.set_cell_alignment(CellAlignment::Right);
         }
     }
-    table.lines().try_for_each(|text| line(text.trim_end()))
+    lines(table.lines().map(|text| text.trim_end().into()))
 }
 
 /// Escapes backslashes, control characters and invisible characters, such as direction marks. The result is one line,
@@ -107,6 +144,10 @@ pub fn printable_json(json: &str) -> String {
 }
 
 fn escaped(text: &str, also: impl Fn(char) -> bool, escape: impl Fn(&mut String, char)) -> String {
+    // Most text needs no escapes, and its bytes are much faster to check than its characters.
+    if text.bytes().all(|byte| matches!(byte, b' '..=b'~') && !also(byte.into())) {
+        return text.into();
+    }
     text.chars().fold(String::with_capacity(text.len()), |mut out, c| {
         if is_shown(c) && !also(c) {
             out.push(c);

@@ -1,5 +1,6 @@
 //! Arguments of the key-value store commands.
 
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -97,13 +98,18 @@ Examples:
   gossip delete --own port
   gossip delete users/anna --field mail
   gossip delete greeting --if-version 0011aabb.115593420800000123.42
-  gossip delete greeting --wait all   wait until all live members have deleted it; see `gossip set --help`";
+  gossip delete greeting --wait all   wait until all live members have deleted it; see `gossip set --help`
+  gossip delete --prefix sessions/    all keys that `gossip list sessions/` shows
+
+--prefix prints the number of deleted keys, which may be 0. It is not atomic, so keys that are written in the meantime
+may remain. With --wait, every deletion must be acknowledged, and --timeout applies to each batch of up to 64.";
 const LIST_EXAMPLES: &str = "\
 Examples:
   gossip list                         all keys
   gossip list services/
   gossip list @                       the own keys of all members
   gossip list @web-1/ --json
+  gossip list --limit 100 --after services/db
   gossip list services/ --watch       the keys, then their changes; see `gossip watch --help`";
 const IMPORT_EXAMPLES: &str = "\
 Examples:
@@ -256,8 +262,11 @@ pub(crate) struct GetArgs {
 #[derive(Args, Debug)]
 #[command(after_help = DELETE_EXAMPLES)]
 pub(crate) struct DeleteArgs {
-    /// Key to delete
+    /// Key to delete, or its beginning with --prefix
     pub(crate) key: String,
+    /// Delete all keys that start with KEY, which may not be empty; @NAME/ selects the own keys of member NAME
+    #[arg(long, conflicts_with_all = ["field", "if_version", "expires", "agreed"])]
+    pub(crate) prefix: bool,
     /// Delete only this field of a map. Repeat for nested maps
     #[arg(long, value_name = "NAME")]
     pub(crate) field: Vec<String>,
@@ -350,6 +359,12 @@ pub(crate) struct ListArgs {
     /// After the list, print changes as they happen, without gaps or duplicates
     #[arg(long)]
     pub(crate) watch: bool,
+    /// List at most N keys
+    #[arg(long, value_name = "N", conflicts_with_all = ["agreed", "watch"])]
+    pub(crate) limit: Option<NonZeroU64>,
+    /// Start after this key, to continue a list that --limit has ended
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["agreed", "watch"])]
+    pub(crate) after: Option<String>,
     /// List this agent's copy, even if it may be incomplete or stale
     #[arg(long)]
     pub(crate) local: bool,

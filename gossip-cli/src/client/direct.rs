@@ -7,6 +7,7 @@ use gossip_api::current::{
 use super::deadline::{Deadline, end_of_listening, no_answer};
 use super::http::Client;
 use super::input::{Kind, argument_or_stdin, file_or_stdin, text_or_hex};
+use super::reply::Reply;
 use crate::args::{InboxArgs, QueryArgs, SendArgs};
 use crate::exit::Failure;
 use crate::output::{self, printable};
@@ -26,39 +27,72 @@ pub(super) async fn send(client: &Client, args: SendArgs, json: bool) -> Result<
     answer.show(json, |delivered| output::line(&format!("delivered to {}", printable(&delivered.to))))
 }
 
-/// Removes each message only once it is printed, so that neither a failed write nor the deadline loses one.
+/// Removes messages only once they are printed, so that neither a failed write nor the deadline loses one.
 pub(super) async fn inbox(client: &Client, args: InboxArgs, json: bool) -> Result<(), Failure> {
     let deadline = Deadline::after(args.timeout);
     let mut left = args.count;
     let request = ReserveMessages { count: Some(MAX_RESERVED) };
     let mut source = deadline.limit(client.stream(&request)).await?.ok_or_else(no_answer)?;
+    let mut batch = Unacknowledged::default();
     let mut printed = 0;
     while left != Some(0) {
-        let Some(mut line) = deadline.limit(source.expect()).await? else { return end_of_listening(left) };
-        if printed > 0 && matches!(*line, Received::Start { .. }) {
+        if !source.lines.has_line().await {
+            batch.finish(client).await?;
+        }
+        let Some(line) = deadline.limit(source.expect()).await? else {
+            batch.finish(client).await?;
+            return end_of_listening(left);
+        };
+        let is_message = matches!(*line, Received::Direct { .. });
+        if printed == 0 || !matches!(*line, Received::Start { .. }) {
+            batch.add(line, json)?;
+        }
+        if !is_message {
             continue;
         }
-        if let Some(fields) = line.json.as_object_mut() {
-            fields.retain(|name, _| name != "receipt" && name != "waiting");
-        }
-        line.show(json, print_message)?;
 
-        let Received::Direct { receipt: Some(receipt), .. } = line.typed else { continue };
-        client.call(&AcknowledgeMessages { receipt }).await?;
         left = left.map(|left| left - 1);
         printed += 1;
         if printed % MAX_RESERVED == 0 {
+            batch.finish(client).await?;
             // The inbox has one reader at a time.
             drop(source);
             source = client.stream(&request).await?;
         }
     }
-    Ok(())
+    batch.finish(client).await
 }
 
-fn print_message(line: &Received) -> Result<(), Failure> {
-    let Received::Direct { from, data, data_hex, .. } = line else { return Ok(()) };
-    output::line(&formatted(from, data.as_ref().or(data_hex.as_ref())))
+/// Messages that arrived together. They share one write and one acknowledgement.
+#[derive(Default)]
+struct Unacknowledged {
+    out: output::Buffered,
+    /// The receipt of the last message, which also covers the earlier ones.
+    receipt: Option<String>,
+}
+
+impl Unacknowledged {
+    fn add(&mut self, Reply { typed, json: mut line }: Reply<Received>, json: bool) -> Result<(), Failure> {
+        if json {
+            if let Some(fields) = line.as_object_mut() {
+                fields.retain(|name, _| name != "receipt" && name != "waiting");
+            }
+            self.out.json(&line)?;
+        }
+        let Received::Direct { from, data, data_hex, receipt, .. } = typed else { return Ok(()) };
+        if !json {
+            self.out.line(&formatted(&from, data.or(data_hex).as_ref()))?;
+        }
+        self.receipt = receipt;
+        Ok(())
+    }
+
+    /// Prints the messages, and then removes them from the inbox.
+    async fn finish(&mut self, client: &Client) -> Result<(), Failure> {
+        self.out.flush()?;
+        let Some(receipt) = self.receipt.take() else { return Ok(()) };
+        client.call(&AcknowledgeMessages { receipt }).await.map(drop)
+    }
 }
 
 pub(super) async fn query(client: &Client, args: QueryArgs, json: bool) -> Result<(), Failure> {

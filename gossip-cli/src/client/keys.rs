@@ -19,7 +19,7 @@ pub(super) async fn set(client: &Client, args: SetArgs, json: bool) -> Result<()
         (write.value, write.value_hex) = text_or_hex(value);
         return send_write(client, &write, json).await;
     }
-    let change = change_key(write, Some(typed::read(args.kind, value)?), &args.field);
+    let change = change_key(write, Some(typed::read(args.kind, value)?), &args.field, json);
     send_write(client, &change, json).await
 }
 
@@ -70,24 +70,32 @@ pub(super) async fn delete(client: &Client, args: DeleteArgs, json: bool) -> Res
         return send_write(client, &delete, json).await;
     }
     let write = SetKey { key, own, expires_ms: expires.map(millis), if_version, wait, timeout_ms, ..SetKey::default() };
-    send_write(client, &change_key(write, None, &field), json).await
+    send_write(client, &change_key(write, None, &field, json), json).await
 }
 
 pub(super) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<(), Failure> {
-    let mut entries = client.list(&ListKeys { prefix: Some(args.prefix), own: args.own, local: args.local }).await?;
+    let ListArgs { prefix, own, local, after, limit, .. } = args;
+    let mut entries =
+        client.list(&ListKeys { prefix: Some(prefix), own, local, after, limit, max_bytes: None }).await?;
     let mut out = output::Buffered::default();
     let mut before = "{\"entries\":[";
     while let Some(entry) = entries.next_json().await? {
         if json {
-            out.write(&format!("{before}{entry}"))?;
+            out.write(format!("{before}{entry}"))?;
             before = ",";
         } else {
             let Entry { key, key_hex, content, .. } = Reply::read(entry)?.typed;
-            out.write(&format!("{}\n", typed::listed(&key, key_hex.as_deref(), &content)))?;
+            out.line(&typed::listed(&key, key_hex.as_deref(), &content))?;
         }
     }
     if json {
-        out.write(if before == "," { "]}\n" } else { "{\"entries\":[]}\n" })?;
+        let next = entries.next_page.map(|next| format!(",\"next\":{}", json!(next))).unwrap_or_default();
+        out.line(&format!("{}]{next}}}", if before == "," { "" } else { before }))?;
+        return out.flush();
     }
-    out.flush()
+    out.flush()?;
+    if let Some(next) = entries.next_page {
+        output::note(&format!("more keys follow; continue with --after {next:?}"));
+    }
+    Ok(())
 }

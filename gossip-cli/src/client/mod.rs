@@ -1,15 +1,18 @@
 //! Commands that send requests to the local agent.
 
 mod aggregate;
+mod body;
 mod check;
 mod committee;
 mod deadline;
+mod deletion;
 mod diff;
 mod direct;
 mod http;
 mod input;
 mod keys;
 mod lifecycle;
+mod line_reader;
 #[cfg(feature = "mcp")]
 mod mcp;
 mod members;
@@ -48,6 +51,18 @@ pub(crate) use stream::described;
 #[cfg(feature = "top")]
 pub(crate) use tasks::{BusySlots, SKILL_HEADER, skill_row};
 
+/// Whether a command does one thing at a time. The others renew leases, report to the agent or handle signals while
+/// their output may be blocked, and need threads for that.
+pub(crate) fn is_sequential(command: &ClientCommand) -> bool {
+    use ClientCommand::{Add, Delete, Events, Export, Get, Import, Inbox, Incr, List, Publish, Remove};
+    use ClientCommand::{Query, Send, Set, Subscribe, Watch};
+
+    let is_of_keys = matches!(command, Set(_) | Get(_) | Delete(_) | Incr(_) | Add(_) | Remove(_));
+    let is_of_many_keys = matches!(command, List(_) | Watch(_) | Import(_) | Export(_));
+    let is_of_messages = matches!(command, Publish(_) | Subscribe(_) | Events(_) | Send(_) | Inbox(_) | Query(_));
+    is_of_keys || is_of_many_keys || is_of_messages
+}
+
 /// Runs one command against the agent at `socket`.
 pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
     let given = socket.clone();
@@ -73,6 +88,7 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::List(args) if args.agreed => committee::agreed::list(&client, args, json).await,
         ClientCommand::Set(args) => keys::set(&client, args, json).await,
         ClientCommand::Get(args) => keys::get(&client, args, json).await,
+        ClientCommand::Delete(args) if args.prefix => deletion::delete_prefix(&client, args, json).await,
         ClientCommand::Delete(args) => keys::delete(&client, args, json).await,
         ClientCommand::Incr(args) => typed::incr(&client, args, json).await,
         ClientCommand::Add(args) => typed::add(&client, &args, json).await,

@@ -6,9 +6,13 @@ use std::ops::Deref;
 use gossip_api::current::{self as api, Entry, Json, Request};
 use serde_json::Value;
 
-use super::http::{CUT_OFF, Client, Lines, RESPONSE_TIMEOUT, unreadable};
+use super::body::Lines;
+use super::http::{CUT_OFF, Client, RESPONSE_TIMEOUT, parse, unreadable};
 use crate::exit::Failure;
 use crate::output;
+
+/// The first line of a list of keys.
+const LIST_START: &[u8] = b"{\"entries\":[";
 
 /// An answer, or one line of it. It keeps its JSON, so that `--json` also prints fields that only a newer agent has.
 #[derive(Clone, Debug, Default)]
@@ -50,13 +54,25 @@ impl<T: Json> Stream<T> {
 
     /// Returns the next line of an answer that does not end while the agent runs. Cancel safe.
     pub(super) async fn expect(&mut self) -> Result<Reply<T>, Failure> {
-        self.next().await?.ok_or_else(|| Failure::failed("the agent has stopped"))
+        Reply::read(self.expect_json().await?)
+    }
+
+    /// Like [`Self::expect`], for a line that is only passed on.
+    pub(super) async fn expect_json(&mut self) -> Result<Value, Failure> {
+        self.lines.next().await?.ok_or_else(|| Failure::failed("the agent has stopped"))
+    }
+
+    /// Flushes `out` unless the next line has already arrived. Call this before each read.
+    pub(super) async fn flush_if_idle(&mut self, out: &mut output::Buffered) -> Result<(), Failure> {
+        if self.lines.has_line().await { Ok(()) } else { out.flush() }
     }
 }
 
 /// Entries of a list of keys, read one at a time.
 pub(super) struct Entries {
     lines: Lines,
+    /// The position at which the list continues, if a limit has ended it. It is set after the last entry.
+    pub(super) next_page: Option<String>,
 }
 
 impl Entries {
@@ -67,18 +83,24 @@ impl Entries {
 
     /// Like [`Self::next`], for an entry that is only passed on.
     pub(super) async fn next_json(&mut self) -> Result<Option<Value>, Failure> {
+        self.next_with(parse).await?.transpose()
+    }
+
+    /// Like [`Self::next`], but passes the entry's JSON text to `read`.
+    pub(super) async fn next_with<T>(&mut self, read: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, Failure> {
         loop {
             let line = tokio::time::timeout(RESPONSE_TIMEOUT, self.lines.line()).await.unwrap_or(Ok(None))?;
             let line = line.ok_or_else(|| {
                 Failure::failed("the agent's response ended too early: the list is incomplete").hint(CUT_OFF)
             })?;
             match line {
-                b"{\"entries\":[" => {}
-                b"]}" => return Ok(None),
-                entry => {
-                    let entry = serde_json::from_slice(entry.strip_suffix(b",").unwrap_or(entry));
-                    return entry.map(Some).map_err(|error| unreadable(&error.to_string()));
+                LIST_START => {}
+                [b']', ..] => {
+                    let without_entries = parse(&[LIST_START, line].concat())?;
+                    self.next_page = Reply::<api::Entries>::read(without_entries)?.typed.next;
+                    return Ok(None);
                 }
+                entry => return Ok(Some(read(entry.strip_suffix(b",").unwrap_or(entry)))),
             }
         }
     }
@@ -128,7 +150,7 @@ impl Client {
 
     /// Requests a list of keys, which may be larger than the memory.
     pub(super) async fn list(&self, request: &api::ListKeys) -> Result<Entries, Failure> {
-        Ok(Entries { lines: self.with_timeout(self.start(request.encode())).await? })
+        Ok(Entries { lines: self.with_timeout(self.start(request.encode())).await?, next_page: None })
     }
 }
 

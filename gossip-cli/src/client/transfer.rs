@@ -124,7 +124,7 @@ pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Fai
         .hint("run the export on another member; --local exports the keys that this agent has"));
     }
     let mut out = Export::default();
-    let keys = |prefix: &str| ListKeys { prefix: Some(prefix.into()), own: false, local: args.local };
+    let keys = |prefix: &str| ListKeys { prefix: Some(prefix.into()), local: args.local, ..ListKeys::default() };
     // The agent lists own keys after the shared ones. In the file all keys are sorted together.
     let mut own = BTreeMap::new();
     let only_own = args.prefix.starts_with('@');
@@ -183,7 +183,7 @@ impl Export {
         } else if entry.expires_ms == Some(api::THIS_RUN_MS) {
             self.keys_of_runs += 1;
         } else if let Some(value) = stored(&entry.content) {
-            self.out.write(&self.writer.entry(&entry.key, &value, *expires_at)?)?;
+            self.out.write(self.writer.entry(&entry.key, &value, *expires_at)?)?;
         } else {
             self.sketches += 1;
         }

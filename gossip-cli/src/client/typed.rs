@@ -16,14 +16,14 @@ pub(super) async fn incr(
     IncrArgs { key, by, field, how }: IncrArgs,
     json: bool,
 ) -> Result<(), Failure> {
-    let change = change_key(set_key(&key, &how), Some(Change::Counter(by.into())), &field);
+    let change = change_key(set_key(&key, &how), Some(Change::Counter(by.into())), &field, json);
     let (answer, verdict) = client.call_with_wait(&change).await?;
     let counter = field.iter().fold(answer.content.as_ref(), |map, name| match &map?.value {
         Some(Value::Fields(fields)) => fields.get(name),
         _ => None,
     });
     let value = text(&counter.map(plain).unwrap_or_default());
-    answer.show(json, |written| output::line(&value).and_then(|()| print_acks(written)))?;
+    answer.show(json, |written| output::line(&value).and_then(|()| print_acks(written.acks.as_ref())))?;
     verdict
 }
 
@@ -41,7 +41,7 @@ fn elements(args: &ElementsArgs) -> Vec<Bytes> {
 
 async fn edit(client: &Client, args: &ElementsArgs, edit: Edit, json: bool) -> Result<(), Failure> {
     let of_set = if args.kind == "set" { Change::Set(edit) } else { Change::StrictSet(edit) };
-    let change = change_key(set_key(&args.key, &args.how), Some(of_set), &args.field);
+    let change = change_key(set_key(&args.key, &args.how), Some(of_set), &args.field, json);
     send_write(client, &change, json).await
 }
 

@@ -1,8 +1,9 @@
 //! Commands `watch` and `list --watch`, which print changes of keys as they happen.
 
-use gossip_api::current::{KeyChange, WatchKeys, WatchLine};
+use gossip_api::current::{WatchKeys, WatchLine};
 
 use super::http::Client;
+use super::reply::Reply;
 use super::stream::key_change;
 use super::typed::listed;
 use crate::args::{ListArgs, WatchArgs};
@@ -22,14 +23,20 @@ pub(super) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<
 /// Prints lines until `left` changes have been printed. Entries of the initial list are not counted.
 async fn follow(client: &Client, request: &WatchKeys, mut left: Option<u64>, json: bool) -> Result<(), Failure> {
     let mut source = client.stream(request).await?;
+    let mut out = output::Buffered::default();
     while left != Some(0) {
-        let line = source.expect().await?;
-        line.show(json, |line| words(line).map_or(Ok(()), |text| output::line(&text)))?;
-        if matches!(*line, WatchLine::Key(KeyChange { revision: Some(_), .. })) {
+        source.flush_if_idle(&mut out).await?;
+        let line = source.expect_json().await?;
+        if line["event"] == "key" && line["revision"].is_string() {
             left = left.map(|left| left - 1);
         }
+        if json {
+            out.json(&line)?;
+        } else if let Some(text) = words(&Reply::read(line)?.typed) {
+            out.line(&text)?;
+        }
     }
-    Ok(())
+    out.flush()
 }
 
 /// Formats a line. A change begins with its revision, an entry of the initial list has none.

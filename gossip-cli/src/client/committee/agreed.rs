@@ -28,11 +28,10 @@ pub(in crate::client) async fn delete(client: &Client, args: DeleteArgs, json: b
 }
 
 pub(in crate::client) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<(), Failure> {
-    let line =
-        |it: &Agreed| output::line(&format!("{}\t{}", output::printable(&it.key), output::printable_bytes(&value(it))));
+    let line = |it: &Agreed| format!("{}\t{}", output::printable(&it.key), output::printable_bytes(&value(it)));
     let answer = client.call(&ListAgreed { prefix: Some(args.prefix), local: args.local }).await?;
     super::show::warn_if_stale(answer.stale);
-    answer.show(json, |it| it.entries.iter().try_for_each(line))
+    answer.show(json, |it| output::lines(it.entries.iter().map(line)))
 }
 
 fn value(entry: &Agreed) -> Vec<u8> {

@@ -85,7 +85,9 @@ pub(super) struct ReadKeys {
     pub(super) prefix: String,
     /// Maximum number of keys. Default 100.
     pub(super) limit: Option<usize>,
-    /// Number of keys to skip, for the next page.
+    /// `next` from the previous page.
+    pub(super) after: Option<String>,
+    /// Number of keys to skip.
     #[serde(default)]
     pub(super) offset: usize,
 }

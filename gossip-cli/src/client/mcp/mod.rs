@@ -17,6 +17,7 @@ mod mesh;
 mod name;
 mod parts;
 mod proposals;
+mod reads;
 mod reasons;
 mod results;
 mod resume;

@@ -19,18 +19,17 @@ use super::sender::{Sender, Sent, Step};
 use super::submit::{request, style};
 use crate::args::SubmitArgs;
 use crate::client::http::Client;
-use crate::client::input::{Kind, Limit};
+use crate::client::input::Kind;
+use crate::client::line_reader::LineReader;
 use crate::client::reply::Reply;
 use crate::exit::{Code, Failure};
 use crate::input::Input;
-use crate::lines::Lines;
+use crate::lines::{Line, Lines};
 use crate::profile::parse_tags;
 use crate::{output, task};
 
 /// No further line is added to a request of this many bytes.
 const FULL: usize = 256 << 10;
-
-type Line = Result<(u64, Vec<u8>), Failure>;
 
 struct Batch<'a> {
     args: &'a SubmitArgs,
@@ -40,7 +39,7 @@ struct Batch<'a> {
     ledger: Ledger,
     /// Number of lines that were read.
     count: u64,
-    steps: mpsc::UnboundedSender<(u64, Step)>,
+    steps: mpsc::UnboundedSender<Vec<(u64, Step)>>,
     /// Lines in shared requests: without an answer, and with a task whose result is awaited.
     unanswered: BTreeSet<u64>,
     followed: BTreeSet<u64>,
@@ -76,13 +75,13 @@ pub(in crate::client) async fn batch(client: Client, args: &SubmitArgs, json: bo
             break;
         }
         tokio::select! {
-            line = lines.recv(), if reads && batch.ledger.has_room() => match line {
+            line = lines.next(), if reads && batch.ledger.has_room() => match line {
                 Some(line) => batch.send_all(line, &mut lines),
                 None => is_read = true,
             },
-            Some((line, step)) = steps.recv() => {
-                batch.handle_step(line, step);
-                std::iter::from_fn(|| steps.try_recv().ok()).for_each(|(line, step)| batch.handle_step(line, step));
+            Some(first) = steps.recv() => {
+                let further = std::iter::from_fn(|| steps.try_recv().ok()).flatten();
+                first.into_iter().chain(further).for_each(|(line, step)| batch.handle_step(line, step));
             }
             Some(Ok((line, sent))) = batch.sending.join_next() => {
                 bar.suspend(|| batch.handle_sent(line, sent)).into_iter().for_each(|id| batch.watch(line, id));
@@ -102,22 +101,17 @@ pub(in crate::client) async fn batch(client: Client, args: &SubmitArgs, json: bo
     interrupt.finish(batch.end(is_read), json)
 }
 
-/// Reads lines in a thread of its own, so that results are printed while the input is silent.
-async fn read(client: &Client, file: &Path) -> Result<mpsc::Receiver<Line>, Failure> {
+/// Starts to read the lines.
+async fn read(client: &Client, file: &Path) -> Result<LineReader, Failure> {
     let mut input = Input::file_or_stdin(file)?;
-    let Limit { max, what, hint } = Kind::Task.limit(client).await?;
+    let limit = Kind::Task.limit(client).await?;
     if file.as_os_str() != "-" && input.remaining().is_some() {
         // A file is checked first, so that the user can mend it and repeat the command. A pipe can be read only once.
-        let checked =
-            Lines::new(Input::file(file)?, max, what).and_then(|mut lines| lines.try_for_each(|line| line.map(drop)));
-        checked.map_err(|failure| failure.suffixed("; nothing was submitted").hint(&hint))?;
+        let checked = Lines::new(Input::file(file)?, limit.max, limit.what)
+            .and_then(|mut lines| lines.try_for_each(|line| line.map(drop)));
+        checked.map_err(|failure| failure.suffixed("; nothing was submitted").hint(&limit.hint))?;
     }
-    let (to, lines) = mpsc::channel(256);
-    task::spawn_thread(move || match Lines::new(input, max, what) {
-        Ok(mut lines) => _ = lines.try_for_each(|line| to.blocking_send(line.map_err(|failure| failure.hint(&hint)))),
-        Err(failure) => _ = to.blocking_send(Err(failure)),
-    })?;
-    Ok(lines)
+    LineReader::start(input, limit)
 }
 
 impl<'a> Batch<'a> {
@@ -126,7 +120,7 @@ impl<'a> Batch<'a> {
         tags: BTreeMap<String, String>,
         json: bool,
         sender: Sender,
-        steps: mpsc::UnboundedSender<(u64, Step)>,
+        steps: mpsc::UnboundedSender<Vec<(u64, Step)>>,
     ) -> Self {
         Self {
             args,
@@ -150,7 +144,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Submits a line, and the further ones that are ready, in one request.
-    fn send_all(&mut self, first: Line, more: &mut mpsc::Receiver<Line>) {
+    fn send_all(&mut self, first: Line, more: &mut LineReader) {
         let (mut next, mut lines, mut tasks, mut bytes) = (Some(first), Vec::new(), Vec::new(), 0);
         while let Some(line) = next.take() {
             match line {
@@ -159,7 +153,7 @@ impl<'a> Batch<'a> {
                     bytes += input.len();
                     lines.push(line);
                     tasks.push(request(self.args, &self.tags, input));
-                    next = (bytes < FULL && self.ledger.has_room()).then(|| more.try_recv().ok()).flatten();
+                    next = (bytes < FULL && self.ledger.has_room()).then(|| more.try_next()).flatten();
                 }
                 // The lines before it are still submitted.
                 Err(failure) => self.stop_reading(failure),
@@ -170,9 +164,10 @@ impl<'a> Batch<'a> {
         self.unanswered.extend(&lines);
         let (sender, steps, json) = (Arc::clone(&self.sender), self.steps.clone(), self.json);
         if !lines.is_empty() {
-            task::spawn(
-                async move { sender.send_all(tasks, json, |at, step| _ = steps.send((lines[at], step))).await },
-            );
+            let report = move |group: Vec<(usize, Step)>| {
+                _ = steps.send(group.into_iter().map(|(at, step)| (lines[at], step)).collect());
+            };
+            task::spawn(async move { sender.send_all(tasks, json, report).await });
         }
     }
 
@@ -263,16 +258,18 @@ impl<'a> Batch<'a> {
     }
 
     fn print(&mut self) {
-        while let Some((line, mut task)) = self.ledger.next_output() {
-            let (bar, can_print) = (&self.sender.link.bar, self.can_print);
-            let printed = can_print.then(|| bar.suspend(|| print(line, &mut task, self.args.wait, self.json)));
-            if printed != Some(Ok(())) {
-                self.name(line, &task.task, "was not printed");
-            }
-            if let Some(Err(failure)) = printed {
+        let mut tasks: Vec<_> = std::iter::from_fn(|| self.ledger.next_output()).collect();
+        let mut printed = 0;
+        if self.can_print && !tasks.is_empty() {
+            let outcome =
+                self.sender.link.bar.suspend(|| print_all(&mut tasks, &mut printed, self.args.wait, self.json));
+            if let Err(failure) = outcome {
                 self.can_print = false;
                 self.stop_waiting(failure);
             }
+        }
+        for (line, task) in &tasks[printed..] {
+            self.name(*line, &task.task, "was not printed");
         }
     }
 
@@ -320,16 +317,31 @@ impl<'a> Batch<'a> {
     }
 }
 
+/// Prints tasks with few writes. `printed` counts those that have been written out, even if a later write fails.
+fn print_all(tasks: &mut [(u64, Reply<Task>)], printed: &mut usize, wait: bool, json: bool) -> Result<(), Failure> {
+    let mut out = output::Buffered::default();
+    for (index, (line, task)) in tasks.iter_mut().enumerate() {
+        print(&mut out, *line, task, wait, json)?;
+        if out.is_empty() {
+            *printed = index + 1;
+        }
+    }
+    out.flush()?;
+    *printed = tasks.len();
+    Ok(())
+}
+
 /// Prints the id of a task, or its result.
-fn print(line: u64, task: &mut Reply<Task>, wait: bool, json: bool) -> Result<(), Failure> {
+fn print(out: &mut output::Buffered, line: u64, task: &mut Reply<Task>, wait: bool, json: bool) -> Result<(), Failure> {
     if json {
         task.json.as_object_mut().map(|fields| fields.insert("line".into(), line.into()));
-        return output::json(&task.json);
+        return out.json(&task.json);
     }
     if !wait {
-        return output::line(&task.task);
+        return out.line(&task.task);
     }
     if let Some(failure) = failure(task) {
+        out.flush()?;
         output::warn(&format!("line {line}: {}", failure.message));
         return Ok(());
     }
@@ -338,5 +350,5 @@ fn print(line: u64, task: &mut Reply<Task>, wait: bool, json: bool) -> Result<()
         // The next result begins on a line of its own.
         result.push(b'\n');
     }
-    output::bytes(&result)
+    out.write(result)
 }

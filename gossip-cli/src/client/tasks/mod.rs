@@ -30,7 +30,7 @@ pub(super) use card::card;
 pub(super) use list::list;
 #[cfg(feature = "top")]
 pub(crate) use list::{SKILL_HEADER, skill_row};
-pub(super) use submit::submit;
+pub(super) use submit::{style, submit};
 pub(super) use trust::{owners, trust};
 pub(super) use work::work;
 #[cfg(feature = "top")]

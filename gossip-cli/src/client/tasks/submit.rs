@@ -136,7 +136,7 @@ fn random_key() -> Option<String> {
     getrandom::fill(&mut bytes).ok().map(|()| digits::write(&bytes))
 }
 
-pub(super) fn style(template: &str) -> ProgressStyle {
+pub(in crate::client) fn style(template: &str) -> ProgressStyle {
     // The templates are constants. If one is ever wrong, the default style is good enough.
     ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar())
 }
