@@ -26,7 +26,7 @@ use super::limiter::{Slot, overloaded};
 use super::repoll::repoll;
 use super::route::respond;
 use super::timeout_stream::TimeoutStream;
-use super::token::CHALLENGES;
+use super::token::challenges;
 use crate::agent::api::state::State;
 use crate::agent::api::status::card;
 use crate::task::{self, Work};
@@ -159,12 +159,14 @@ async fn answer_requests(
         exchange.begin();
         async move {
             let card = (request.uri().path() == CARD).then(|| request.headers().get(IF_NONE_MATCH).cloned());
+            let challenges = challenges(request.headers());
             let mut answer = respond(Arc::clone(&state), guard, request, &exchange, &slot).await;
             if let Some(known) = card {
                 card::allow_caching(&mut answer, known.as_ref());
             }
             if answer.status() == StatusCode::UNAUTHORIZED {
-                answer.headers_mut().extend(CHALLENGES.map(|it| (WWW_AUTHENTICATE, HeaderValue::from_static(it))));
+                let challenges = challenges.iter().map(|it| (WWW_AUTHENTICATE, HeaderValue::from_static(it)));
+                answer.headers_mut().extend(challenges);
                 answer.headers_mut().extend(socket_header(&state, guard));
             }
             Ok::<_, Infallible>(answer.map(|body| Answered::new(body, exchange)))

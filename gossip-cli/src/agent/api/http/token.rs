@@ -13,10 +13,20 @@ use crate::mesh_error::failure;
 
 const CREATE: &str = "`(umask 077; head -c 24 /dev/urandom | base64 > FILE)` creates a token";
 
-/// The ways to send the token. `Basic` makes a browser ask for it.
-pub(crate) const CHALLENGES: [&str; 2] = ["Bearer realm=\"gossip\"", "Basic realm=\"gossip\""];
+const BEARER: &str = "Bearer realm=\"gossip\"";
+/// This challenge makes a browser ask for the token.
+const BASIC: &str = "Basic realm=\"gossip\"";
 /// Minimum length of a token. Clients may guess as often as they like.
 const SHORTEST: usize = 16;
+
+/// Returns the challenges for a request whose token is rejected.
+///
+/// A browser keeps a response with the `Basic` challenge from a script until the user has signed in. So a script whose
+/// token is outdated does not get that challenge, and the status page can report the cause.
+pub(super) fn challenges(request: &HeaderMap) -> &'static [&'static str] {
+    let is_signed_in_script = request.contains_key(AUTHORIZATION) && request.contains_key("x-requested-with");
+    if is_signed_in_script { &[BEARER] } else { &[BEARER, BASIC] }
+}
 
 /// A secret that clients must send with each request.
 #[derive(Clone)]
