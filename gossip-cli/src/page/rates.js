@@ -1,16 +1,16 @@
 // Rates of the agent, with their last minutes as curves.
 
-/** Minimum and maximum number of samples that a curve shows. */
-const FEWEST = 30;
-const SAMPLES = 150;
+/** Minimum and maximum time that a chart covers, in milliseconds. */
+const SHORTEST_CHART = 60_000;
+const LONGEST_CHART = 300_000;
 
 /**
- * Curves of one chart.
- * @typedef {{title: string, unit: string, series: {name: string, of: (info: any) => number}[]}} Chart
+ * The values of the counters at one time. Rates are known only between readings with the same `run`, and those of
+ * messages only between readings with the same `streamPeriod`.
+ * @typedef {{time: number, run: string, streamPeriod?: number, counters: Record<string, number>}} Reading
  */
 
-/** Numbers of messages seen, counted from the stream of events. */
-const seen = { messages: 0 };
+/** @typedef {{title: string, unit: string, series: {name: string, counter: string}[]}} Chart */
 
 /** @type {Chart[]} */
 const CHARTS = [
@@ -18,70 +18,98 @@ const CHARTS = [
     title: "Traffic",
     unit: "B/s",
     series: [
-      { name: "out", of: (info) => info.stats.bytes_sent },
-      { name: "in", of: (info) => info.stats.bytes_received },
+      { name: "out", counter: "bytes_sent" },
+      { name: "in", counter: "bytes_received" },
     ],
   },
   {
     title: "Packets",
     unit: "/s",
     series: [
-      { name: "out", of: (info) => info.stats.packets_sent },
-      { name: "in", of: (info) => info.stats.packets_received },
+      { name: "out", counter: "packets_sent" },
+      { name: "in", counter: "packets_received" },
     ],
   },
-  { title: "Messages", unit: "/s", series: [{ name: "all", of: () => seen.messages }] },
-  { title: "Changed keys", unit: "/s", series: [{ name: "all", of: (info) => Number(info.kv.revision.split("-").pop()) }] },
+  { title: "Messages", unit: "/s", series: [{ name: "", counter: "messages" }] },
+  { title: "Changed keys", unit: "/s", series: [{ name: "", counter: "revision" }] },
 ];
 
-/** @type {{at: number, values: number[][], run: string} | undefined} */
-let last;
-/** @type {number[][][]} */
-const curves = CHARTS.map(({ series }) => series.map(() => []));
+/** @type {Reading[]} */
+let readings = [];
 
 /**
- * Adds a sample, and draws all charts again.
  * @param {any} info
+ * @param {string} run
  */
-function addRates(info) {
-  const now = performance.now();
-  const values = CHARTS.map(({ series }) => series.map(({ of }) => of(info)));
-  const run = `${info.id} ${info.generation}`;
-  if (last && last.run === run) {
-    const seconds = (now - last.at) / 1000;
-    for (const [chart, series] of values.entries()) {
-      for (const [at, value] of series.entries()) {
-        const samples = curves[chart][at];
-        samples.push(Math.max(0, value - last.values[chart][at]) / seconds);
-        if (samples.length > SAMPLES) samples.shift();
-      }
-    }
-  }
-  last = { at: now, values, run };
-  the("charts").replaceChildren(...CHARTS.map(drawChart));
+function addRates(info, run) {
+  const time = Date.now();
+  const { bytes_sent, bytes_received, packets_sent, packets_received } = info.stats;
+  const revision = Number(info.kv.revision.split("-").pop());
+  // The agent has no counter of messages, so the page counts their events.
+  const counters = { bytes_sent, bytes_received, packets_sent, packets_received, revision, messages: stream.messages };
+  readings = readings.filter((reading) => reading.time < time && time - reading.time <= LONGEST_CHART);
+  readings.push({ time, run, streamPeriod: stream.isOpen() ? stream.interruptions : undefined, counters });
 }
+
+/**
+ * Returns the rate of a counter at each reading, or `undefined` where the page did not observe it.
+ * @param {string} counter
+ */
+function ratesOf(counter) {
+  return readings.map((reading, at) => {
+    const before = readings[at - 1];
+    if (before?.run !== reading.run || reading.time - before.time > 2 * MAX_AGE) return undefined;
+    const isStreamed = reading.streamPeriod !== undefined && reading.streamPeriod === before.streamPeriod;
+    if (counter === "messages" && !isStreamed) return undefined;
+    return (1000 * (reading.counters[counter] - before.counters[counter])) / (reading.time - before.time);
+  });
+}
+
+section("rates", [agent], () => CHARTS.map(drawChart));
 
 /**
  * Draws one chart with its current values as text.
  * @param {Chart} chart
- * @param {number} at
  */
-function drawChart({ title, unit, series }, at) {
-  const most = Math.max(0, ...curves[at].flat());
-  const axisEnd = Math.max(1, most);
-  const lines = curves[at].map((samples, number) => {
-    const wide = Math.max(FEWEST, samples.length);
-    const x = (/** @type {number} */ index) => (300 * (wide - samples.length + index)) / (wide - 1);
-    const points = samples.map((value, index) => `${x(index).toFixed(1)},${(57 - (54 * value) / axisEnd).toFixed(1)}`);
-    return draw("polyline", { class: `series s${number}`, points: points.join(" ") });
+function drawChart({ title, unit, series }) {
+  const caption = make("span", "title", title);
+  if (series[0].counter === "messages" && stream.isRefused()) {
+    return make("figure", "", make("figcaption", "", caption), note("unavailable", stream.freshness().reason));
+  }
+
+  const curves = series.map(({ counter }) => ratesOf(counter));
+  const known = curves.flat().filter((rate) => rate !== undefined);
+  const most = Math.max(0, ...known);
+  const values = series.map(({ name }, number) => {
+    const rate = curves[number].at(-1);
+    const key = name ? [make("i", `swatch s${number}`), `${name} `] : [];
+    return make("span", "value", ...key, make("b", "", rate === undefined ? "–" : `${short(rate)}${unit}`));
   });
-  const now = series.map(({ name }, number) => {
-    const value = curves[at][number].at(-1);
-    const text = value === undefined ? "–" : `${short(value)}${unit}`;
-    const key = series.length > 1 ? [make("i", `swatch s${number}`), `${name} `] : [];
-    return make("span", "value", ...key, make("b", "", text));
+  const lines = curves.map((rates, number) =>
+    draw("path", { class: `series s${number}`, d: pathOf(rates, Math.max(1, most)) }),
+  );
+  return make(
+    "figure",
+    "",
+    make("figcaption", "", caption, ...values),
+    make("span", "peak", known.length ? `peak ${short(most)}${unit}` : "measuring …"),
+    draw("svg", { viewBox: "0 0 300 60", preserveAspectRatio: "none", "aria-hidden": "true" }, ...lines),
+  );
+}
+
+/**
+ * Returns a curve over time, which is interrupted where the rate is unknown.
+ * @param {(number | undefined)[]} rates one for each reading
+ * @param {number} top the rate at the top of the chart
+ */
+function pathOf(rates, top) {
+  const end = readings[readings.length - 1].time;
+  const span = Math.max(SHORTEST_CHART, end - readings[0].time);
+  const steps = rates.map((rate, at) => {
+    if (rate === undefined) return "";
+    const y = (57 - (54 * rate) / top).toFixed(1);
+    const point = (/** @type {Reading} */ { time }) => `${(300 - (300 * (end - time)) / span).toFixed(1)},${y}`;
+    return `${rates[at - 1] === undefined ? `M${point(readings[at - 1])}` : ""}L${point(readings[at])}`;
   });
-  const picture = draw("svg", { viewBox: "0 0 300 60", preserveAspectRatio: "none", "aria-hidden": "true" }, ...lines);
-  const peak = make("span", "peak", `peak ${short(most)}${unit}`);
-  return make("figure", "", make("figcaption", "", make("span", "title", title), ...now), peak, picture);
+  return steps.join("");
 }

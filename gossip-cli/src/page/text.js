@@ -1,15 +1,16 @@
-// Text and elements. Text from members only ever becomes text nodes.
+// Formats names, free text, numbers and times.
+
+const GRAPHEMES = new Intl.Segmenter();
+const COLLATOR = new Intl.Collator("en", { numeric: true });
 
 /**
  * Makes invisible characters visible, so that a name cannot change the order or the look of the text around it.
+ * It never shortens a text, because two names may differ in any position.
  * @param {unknown} text
- * @param {number} [most] maximum length
  * @returns {string}
  */
-function shown(text, most = 120) {
-  const whole = String(text ?? "");
-  const cut = whole.length > most ? whole.slice(0, most) + "…" : whole;
-  return cut.replace(/[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu, escaped);
+function shown(text) {
+  return String(text ?? "").replace(/[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu, escaped);
 }
 
 /**
@@ -23,94 +24,57 @@ function escaped(character) {
 }
 
 /**
- * Shows a free text, such as a proposal, without the line ends that `echo` and editors add.
+ * Shows the beginning of a free text, such as a message, without the line ends that `echo` and editors add.
  * @param {unknown} text
- * @param {number} [most] maximum length
+ * @param {number} most maximum length
  * @returns {string}
  */
 function prose(text, most) {
   const whole = String(text ?? "");
   let end = whole.length;
   while (end > 0 && "\r\n".includes(whole[end - 1])) end -= 1;
-  return shown(whole.slice(0, end), most);
+  if (end <= most) return shown(whole.slice(0, end));
+  // The last character of the slice may be incomplete.
+  return `${shown(
+    charactersOf(whole.slice(0, most + 1))
+      .slice(0, -1)
+      .join(""),
+  )}…`;
 }
 
 /**
- * Keeps words such as `web-1` and `--why` in one piece. A browser would end a line after their punctuation.
- * @param {string | Node} content
- * @returns {(string | Node)[]}
- */
-function unbroken(content) {
-  if (typeof content !== "string") return [content];
-  return content.split(/( +)/).map((word) => {
-    if (!/[^\w ]./u.test(word)) return word;
-    const span = document.createElement("span");
-    span.className = "word";
-    span.textContent = word;
-    return span;
-  });
-}
-
-/**
- * Changes a text only if it differs, so that a screen reader does not repeat it.
- * @param {string} id
+ * Splits a text into the characters that a reader sees, so that an emoji stays whole.
  * @param {string} text
  */
-function setText(id, text) {
-  if (the(id).textContent !== text) the(id).replaceChildren(...unbroken(text));
+function charactersOf(text) {
+  return Array.from(GRAPHEMES.segment(text), ({ segment }) => segment);
 }
 
 /**
- * Replaces the rows of a table. Each cell gets the name of its column, which a narrow screen shows in place of the head.
- * @param {string} id of the table's body
- * @param {HTMLElement[]} rows
+ * Compares two names, with `node-9` before `node-10`.
+ * @param {string} a
+ * @param {string} b
  */
-function setRows(id, rows) {
-  const columns = [...the(id).parentElement.tHead.rows[0].cells].map((cell) => cell.textContent);
-  for (const row of rows) {
-    for (const [at, cell] of [...row.children].entries()) {
-      cell.setAttribute("data-column", columns[at]);
-      cell.classList.toggle("blank", ["", "–"].includes(cell.textContent ?? ""));
-    }
-  }
-  the(id).replaceChildren(...rows);
+function order(a, b) {
+  return COLLATOR.compare(a, b);
 }
 
 /**
- * Returns the element with this id, which the document has.
- * @param {string} id
- * @returns {any}
+ * Writes a time of day.
+ * @param {number} time as from `Date.now`
  */
-function the(id) {
-  return document.getElementById(id);
+function clock(time) {
+  return new Date(time).toTimeString().slice(0, 8);
 }
 
 /**
- * Creates an HTML element with a class and content.
- * @param {string} tag
- * @param {string} kind
- * @param {...(string | Node)} content
- * @returns {HTMLElement}
+ * Writes a duration in seconds, minutes or hours.
+ * @param {number} ms
  */
-function make(tag, kind, ...content) {
-  const element = document.createElement(tag);
-  if (kind) element.className = kind;
-  element.append(...content.flatMap(unbroken));
-  return element;
-}
-
-/**
- * Creates an SVG element with attributes.
- * @param {string} tag
- * @param {Record<string, string | number>} attributes
- * @param {...(string | Node)} content
- * @returns {SVGElement}
- */
-function draw(tag, attributes, ...content) {
-  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, String(value));
-  element.append(...content);
-  return element;
+function duration(ms) {
+  const seconds = Math.round(ms / 1000);
+  if (seconds < 120) return `${seconds} s`;
+  return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
 }
 
 /**

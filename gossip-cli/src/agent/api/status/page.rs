@@ -10,14 +10,20 @@ use crate::agent::api::http::answer::Answer;
 
 const DOCUMENT: &str = include_str!("../../../page/page.html");
 const STYLE: &str = include_str!("../../../page/page.css");
-/// The script, in parts that share one scope.
-const SCRIPT: [&str; 7] = [
+/// The script, in parts that share one scope. A part follows those whose sources its sections are drawn from.
+const SCRIPT: &[&str] = &[
     include_str!("../../../page/text.js"),
+    include_str!("../../../page/render.js"),
     include_str!("../../../page/agent.js"),
+    include_str!("../../../page/sections.js"),
+    include_str!("../../../page/health.js"),
+    include_str!("../../../page/stream.js"),
+    include_str!("../../../page/events.js"),
+    include_str!("../../../page/members.js"),
     include_str!("../../../page/map.js"),
     include_str!("../../../page/rates.js"),
-    include_str!("../../../page/lists.js"),
-    include_str!("../../../page/work.js"),
+    include_str!("../../../page/tasks.js"),
+    include_str!("../../../page/committee.js"),
     include_str!("../../../page/main.js"),
 ];
 
