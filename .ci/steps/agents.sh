@@ -2,8 +2,13 @@
 # Parts of .ci/full that run real processes on real sockets.
 
 clients_browser() {
-    need chromedriver "Debian has it in chromium-driver"
-    tests --test cli page::
+    local tools=$target/browser
+    command -v chromium-browser google-chrome > /dev/null || need chromium "Debian has it in chromium"
+    python3 -m venv "$tools"
+    "$tools/bin/pip" install -q --disable-pip-version-check -r system-tests/status_page/requirements.txt
+    build_binary
+    "$tools/bin/python" -B -m pytest -q -p no:cacheprovider system-tests/status_page \
+        --gossip="$gossip" --screenshots="$tools/screenshots"
 }
 
 clients_mcp() {
@@ -84,7 +89,7 @@ clients_node() {
     system-tests/nodejs_client.sh "$gossip"
 }
 
-# This part counts as skipped if one of its tests is. The step `clients` has those that need Chromium or Node.js.
+# This part counts as skipped if one of its tests is. The step `clients` has those that need Node.js.
 busy_sockets() {
     local log=$target/busy.log
     .ci/run build
@@ -95,7 +100,7 @@ busy_sockets() {
     for _ in $(seq "$(size 1 3)"); do
         cargo test --locked --workspace --no-fail-fast --test adapter --test mesh --test cli 2>&1 | tee "$log"
     done
-    if grep -ao 'skipped: .*' "$log" | grep -vE 'chromedriver|Node\.js'; then
+    if grep -ao 'skipped: .*' "$log" | grep -v 'Node\.js'; then
         skip "the tests above lack something of this machine"
     fi
 }
