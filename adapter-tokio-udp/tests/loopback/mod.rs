@@ -1,6 +1,7 @@
 //! Tests with real nodes on loopback sockets.
 
 mod cluster;
+mod connection_tests;
 mod copies;
 mod exposure;
 mod interface;

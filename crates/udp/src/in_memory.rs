@@ -36,5 +36,5 @@ pub fn start(
 
     let task = TaskHandle::start(runtime, drive(driver, handle.clone()));
     let timer = Box::new(runtime.timer(std::time::Instant::now()));
-    Ok(UdpNode::new(handle, LocalAddr::new(addr), leave_timeout, timer, task, None))
+    Ok(UdpNode::new(handle, LocalAddr::new(addr), leave_timeout, timer, task, None, None))
 }

@@ -77,6 +77,7 @@ impl<R: Runtime> Launcher<R> {
             Streams::start(&runtime, setup, listener, successors, handle.clone(), driver.transport())
         });
         let (streams, lane) = started.unzip();
+        let tester = streams.as_ref().and_then(|streams| streams.tester.clone());
 
         let guess = self.is_guessed.then_some(advertised);
         let moved_addr = local_addr.clone();
@@ -98,6 +99,7 @@ impl<R: Runtime> Launcher<R> {
         let work = task::run(runtime.clone(), driver, self.sockets, streams, self.datagram_mtu, resolver, own_address);
         let task = TaskHandle::start(&runtime, work);
         logging::emit(move || tracing::debug!(local_addr = %bound, %advertised, "node started"));
-        UdpNode::new(handle, local_addr, self.leave_timeout, Box::new(runtime.timer(Instant::now())), task, lane)
+        let timer = Box::new(runtime.timer(Instant::now()));
+        UdpNode::new(handle, local_addr, self.leave_timeout, timer, task, lane, tester)
     }
 }

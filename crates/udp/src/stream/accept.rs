@@ -9,11 +9,12 @@ use std::time::Instant;
 use super::connection::{Connection, Incoming};
 use super::lane::Lane;
 use super::links::{Pending, Reservation};
-use super::{End, Received};
+use super::{End, Received, tester};
 use crate::runtime::{Runtime, Timer};
+use crate::timeout;
 
 /// Waits for the preamble. If it identifies a live member, or the node accepts the first frame, the connection is kept
-/// and carries further frames.
+/// and carries further frames. A [connection test](tester) is answered and closed.
 pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, stream: R::Stream, from: SocketAddr, pending: Pending) {
     let mut timer = lane.runtime.timer(Instant::now() + lane.links.options.handshake_timeout);
     let mut incoming = Incoming::new(stream, lane.max_frame);
@@ -26,6 +27,12 @@ pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, stream: R::Stream, from:
         lane.links.accept(member)
     } else {
         let Some(first) = poll_handshake(&pending, &mut timer, |cx| incoming.poll_frame(cx)).await else { return };
+        if let Some(token) =
+            lane.token.filter(|token| first.as_ref().is_ok_and(|frame| tester::is_token(frame, *token)))
+        {
+            timeout::until(&mut timer, tester::send(&mut incoming.stream, lane.preamble, token)).await;
+            return;
+        }
         drop(pending);
         admit_guest(&lane, from, first.ok()).await
     };

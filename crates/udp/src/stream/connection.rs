@@ -26,7 +26,7 @@ const CHUNK: usize = 16 << 10;
 
 /// The receiving side of a connection, decoded into items.
 pub(super) struct Incoming<S> {
-    stream: S,
+    pub(super) stream: S,
     decoder: Decoder,
 }
 

@@ -47,7 +47,7 @@ pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, reservation: Reservation
 
 /// Connects from the bound address, if there is one, because the peer identifies this node by the source address. Also
 /// returns the local address.
-async fn connect<R: Runtime>(lane: &Lane<R>, peer: SocketAddr) -> io::Result<(R::Stream, SocketAddr)> {
+pub(super) async fn connect<R: Runtime>(lane: &Lane<R>, peer: SocketAddr) -> io::Result<(R::Stream, SocketAddr)> {
     let to = lane.scope.apply(peer);
     let socket = Socket::new(Domain::for_address(to), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;

@@ -14,6 +14,7 @@ use gossip_handle::frame::Preamble;
 use gossip_handle::{Handle, logging};
 
 use super::links::{Links, Reservation};
+use super::tester::Token;
 use super::{End, Received, accept, dial};
 use crate::address::{LocalAddr, Scope, canonical};
 use crate::runtime::{Listener as _, Runtime, Timer as _};
@@ -33,6 +34,8 @@ pub(super) struct Lane<R> {
     /// Local address for outgoing connections, if the node is bound to a single one.
     pub(super) bound: LocalAddr,
     pub(super) scope: Scope,
+    /// `None` if the system's random number generator has failed, which disables connection tests.
+    pub(super) token: Option<Token>,
 }
 
 impl<R> Lane<R> {
