@@ -33,11 +33,21 @@ fn the_last_drain_time_counts_and_has_a_limit() {
     agent.run(&["leave"]).ok();
 }
 
+fn number_after(text: &str, prefix: &str) -> u64 {
+    text.split_once(prefix).unwrap().1.split(['s', '\n']).next().unwrap().parse().unwrap()
+}
+
+#[test]
+fn the_supervisors_allow_the_same_time_to_start() {
+    let unit = include_str!("../packaging/gossip-agent.service");
+    let pod = include_str!("../packaging/kubernetes.yaml");
+    let probe = pod.split_once("startupProbe:").unwrap().1.split_once("livenessProbe:").unwrap().0;
+    let pod_seconds = number_after(probe, "periodSeconds: ") * number_after(probe, "failureThreshold: ");
+    assert_eq!(number_after(unit, "\nTimeoutStartSec="), pod_seconds);
+}
+
 #[test]
 fn the_supervisors_wait_for_the_drain() {
-    let number_after = |text: &str, prefix: &str| -> u64 {
-        text.split_once(prefix).unwrap().1.split(['s', '\n']).next().unwrap().parse().unwrap()
-    };
     let unit = include_str!("../packaging/gossip-agent.service");
     assert!(number_after(unit, "--drain-time ") + 25 <= number_after(unit, "TimeoutStopSec="));
     let pod = include_str!("../packaging/kubernetes.yaml");
