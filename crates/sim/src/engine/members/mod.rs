@@ -10,6 +10,7 @@ mod operator;
 mod outages;
 mod reached;
 mod recovery;
+mod routes;
 mod setup;
 #[cfg(test)]
 mod tests;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use gossip_core::{Instant, Status};
 use gossip_member::{Kind as Problem, Services};
 
+use super::routes::is_true_warning;
 use super::{Phase, Reached};
 use crate::engine::World;
 use crate::engine::stage::Step;
@@ -285,7 +286,7 @@ fn has_missed_goodbyes(cx: &mut Cx<'_>, node: usize) -> bool {
 }
 
 /// Finds a member that reports a problem although everything works, or reports none despite a permanent failure.
-fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
+pub(super) fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
     let live = cx.live();
     if live.iter().any(|node| cx.reports_history(*node)) && cx.may_report_history() {
         return None;
@@ -299,8 +300,13 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
         let lacks_contact = !cx.has_service() && cx.spec.join.via.iter().any(|via| cx.facts.presence[*via].is_gone);
         let lacks_seats = cx.lacks_members_for_seats();
         let has_missed_goodbyes = has_missed_goodbyes(cx, node);
+        let all = cx.hosts[node].with(cx.stage, |above, core, now| {
+            above.services.as_deref().map(|services: &Services<u64>| services.all_problems(core, now))
+        });
         let key_lines = cx.with(node, |_, core, _| core.keyring().map(|keyring| keyring.ids().count())).flatten();
         let is_current = |problem: &gossip_member::Problem| match problem.kind {
+            Problem::UdpBlocked | Problem::SingleRelay | Problem::NoRelay => !is_true_warning(cx, node, problem.kind),
+            _ if problem.is_implied => false,
             Problem::SlowPaths | Problem::Limit => false,
             Problem::MembersDown | Problem::Partition | Problem::Isolated => !has_missed_goodbyes,
             Problem::Coverage => is_quiet,
@@ -318,9 +324,6 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
             Problem::CommitteeSeats => !lacks_seats || is_lost,
             _ => true,
         };
-        let all = cx.hosts[node].with(cx.stage, |above, core, now| {
-            above.services.as_deref().map(|services: &Services<u64>| services.problems(core, now))
-        });
         let problem = all.flatten().into_iter().flatten().find(is_current);
         warned |= problem.is_some();
         if let Some(problem) = problem.filter(|_| !has_crashed && !is_lost) {

@@ -165,7 +165,7 @@ impl Obstacles {
         self.routers.contains_key(&node) || self.is_tcp_only(node)
     }
 
-    fn is_tcp_only(&self, node: usize) -> bool {
+    pub(super) fn is_tcp_only(&self, node: usize) -> bool {
         matches!(self.filters.get(&node), Some(Filter::TcpOnly { .. }))
     }
 
