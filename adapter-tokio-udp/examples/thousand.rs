@@ -59,7 +59,7 @@ impl Cluster {
     async fn add_member(&mut self) -> Result {
         let name = format!("member-{}", self.nodes.len());
         let node = bind((Ipv4Addr::LOCALHOST, 0).into(), Options::named(&name, Config::lan())).await;
-        let node = node.map_err(|error| format!("{name}: {error}\n hint: `ulimit -n 20000` allows more sockets"))?;
+        let node = node.map_err(|error| format!("{name}: {error}"))?;
         tokio::spawn(Arc::clone(&self.counts).add(node.handle().events()));
         node.handle().set_contacts(self.nodes.first().map(UdpNode::local_addr));
         self.nodes.push(node);

@@ -47,7 +47,10 @@ pub(crate) fn create(path: &Path, kind: Kind, line: fn(&[u8; 32]) -> String) -> 
     getrandom::fill(&mut *key).map_err(|error| failed(&error))?;
     let line = Zeroizing::new(line(&key));
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-    let mut file = file.map_err(|error| failed(&error).hint(kind.kept()))?;
+    let mut file = file.map_err(|error| match error.kind() {
+        ErrorKind::AlreadyExists => failed(&error).hint(kind.kept()),
+        _ => failed(&error).file_hint(&error, "choose a file in an existing directory that you can write to"),
+    })?;
     let written = file.write_all(line.as_bytes()).and_then(|()| file.write_all(b"\n")).and_then(|()| file.sync_all());
     written.and_then(|()| atomic::sync_name(path)).map_err(|error| failed(&error))?;
     Ok(line)

@@ -35,6 +35,7 @@ mod full_stores;
 mod guides;
 mod help;
 mod help_examples;
+mod hints;
 mod http;
 mod identities;
 mod incomplete_keys;

@@ -140,6 +140,12 @@ impl Error {
         Self::new(ErrorKind::Invalid, message)
     }
 
+    /// Converts the failure of an operation on a file in the data directory.
+    pub(crate) fn of_data_file(what: &str, path: &std::path::Path, error: &std::io::Error) -> Self {
+        let hint = gossip_handle::internal::io_hint::for_data_dir(error).map(String::from);
+        Self { hint, ..Self::new(ErrorKind::Disk, format!("cannot {what} {}: {error}", path.display())) }
+    }
+
     pub(crate) fn stopped() -> Self {
         Self::new(ErrorKind::Stopped, "the member has left or was stopped")
     }

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::process::ExitCode;
 
+use gossip_handle::internal::io_hint;
 use serde_json::{Value, json};
 
 use crate::{output, redact};
@@ -237,6 +238,14 @@ impl Failure {
     /// Adds a hint about what the user can do.
     pub fn hint(self, hint: impl Display) -> Self {
         Self { hint: Some(redacted(self.code, hint)), ..self }
+    }
+
+    /// Adds a hint for a failed file operation, if its cause is known. `choose_another` applies to an unsuitable path.
+    pub fn file_hint(self, error: &std::io::Error, choose_another: &str) -> Self {
+        match io_hint::for_path(error, choose_another) {
+            Some(hint) => self.hint(hint),
+            None => self,
+        }
     }
 
     /// Sets a kind that says more than the exit code.

@@ -9,6 +9,7 @@ use gossip_cli_common::task;
 use gossip_core::broadcast::MessageId;
 use gossip_core::{Config, Event, Identity, NodeId};
 use gossip_handle::Handle;
+use gossip_handle::internal::io_hint;
 use gossip_mesh::Mesh;
 use tokio::sync::watch;
 
@@ -94,8 +95,12 @@ impl Fleet {
         let member = &mut self.members[index];
         let started = Mesh::builder(&member.name).bind("127.0.0.1:0").config(self.config.clone()).start().await;
         let mesh = started.map_err(|error| {
-            Failure::failed(format!("cannot start {}: {error}", member.name))
-                .hint("use fewer --nodes, or allow more open files with `ulimit -n`")
+            let failure = Failure::failed(format!("cannot start {}: {error}", member.name));
+            let source = std::error::Error::source(&error).and_then(|source| source.downcast_ref());
+            if source.is_some_and(io_hint::is_out_of_files) {
+                return failure.hint("use fewer --nodes, or allow more open files with `ulimit -n`");
+            }
+            failure
         })?;
         task::spawn(listen(index, mesh.handle().events(), self.change.clone(), Arc::clone(&self.delivered)));
         member.identity = mesh.handle().with(|node, _| node.identity());

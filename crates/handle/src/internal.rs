@@ -15,6 +15,11 @@ pub use crate::recorder::KeyRecorder;
 pub use crate::spare_thread::has_spare_thread;
 pub use crate::sweep::Sweeper;
 
+/// Advice for failed file operations.
+pub mod io_hint {
+    pub use crate::io_hint::{for_data_dir, for_path, is_full, is_out_of_files};
+}
+
 /// Private methods of [`Events`].
 pub trait EventsExt<P> {
     /// Passes queued events to `take` until it returns false. The queue is locked during the call, so `take` must be

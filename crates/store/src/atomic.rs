@@ -101,7 +101,7 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
     match File::open(folder) {
         // We may have write permission on the directory but no read permission.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
-        folder => folder?.sync_all(),
+        folder => folder?.sync_all().map_err(|error| crate::error::name_missing_feature("syncing directories", error)),
     }
 }
 

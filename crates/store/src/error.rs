@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
+use gossip_handle::internal::io_hint;
+
 /// A file or a directory that cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -33,9 +35,6 @@ pub enum ErrorKind {
     Io,
 }
 
-/// "Too many open files" on Unix. `io::ErrorKind` has no name for it.
-const EMFILE: i32 = 24;
-
 impl Error {
     pub(crate) fn new(kind: ErrorKind, path: &Path, message: String) -> Self {
         Self { kind, path: path.to_path_buf(), message, hint: None }
@@ -54,22 +53,30 @@ impl Error {
         Self::new(ErrorKind::Damaged, path, format!("{} is damaged: {reason}", path.display()))
     }
 
-    /// Converts an I/O error, adding the operation, the path and a hint.
+    /// Converts an I/O error, adding the operation, the path and, if the cause is known, a hint.
     pub(crate) fn cannot(what: &str, path: &Path, error: &io::Error) -> Self {
         let message = format!("cannot {what} {}: {error}", path.display());
-        match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge => {
-                Self::new(ErrorKind::Full, path, message).hint("make room on the disk that holds the data directory")
-            }
-            io::ErrorKind::PermissionDenied => Self::new(ErrorKind::Io, path, message).hint(
-                "the data directory must be writable by the agent: check the owner and mode of the directory and all \
-                 its files, especially if the agent was run or the files were copied as root",
-            ),
-            _ if cfg!(unix) && error.raw_os_error() == Some(EMFILE) => Self::new(ErrorKind::Io, path, message)
-                .hint("raise the limit on open files, for example with `ulimit -n 8192`"),
-            _ => Self::new(ErrorKind::Io, path, message).hint("the data directory must be writable by the agent"),
-        }
+        let kind = if io_hint::is_full(error) { ErrorKind::Full } else { ErrorKind::Io };
+        Self { hint: io_hint::for_data_dir(error).map(String::from), ..Self::new(kind, path, message) }
     }
+}
+
+/// Names the feature that a file system lacks, if that is what the failure of a call with valid arguments means.
+#[cfg(not(windows))]
+pub(crate) fn name_missing_feature(feature: &str, error: io::Error) -> io::Error {
+    // NFS without a lock daemon responds with ENOLCK.
+    #[cfg(unix)]
+    let has_no_locks = error.raw_os_error() == Some(rustix::io::Errno::NOLCK.raw_os_error());
+    #[cfg(not(unix))]
+    let has_no_locks = false;
+
+    if has_no_locks || matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported) {
+        return io::Error::new(
+            io::ErrorKind::Unsupported,
+            format!("the file system does not support {feature}: {error}"),
+        );
+    }
+    error
 }
 
 impl fmt::Display for Error {
@@ -82,11 +89,41 @@ impl std::error::Error for Error {}
 
 #[cfg(all(test, unix))]
 mod tests {
+    use rustix::io::Errno;
+
     use super::*;
 
+    fn error(cause: impl Into<io::Error>) -> Error {
+        Error::cannot("write", Path::new("data"), &cause.into())
+    }
+
     #[test]
-    fn a_lack_of_open_files_is_not_blamed_on_the_directory() {
-        let error = Error::cannot("open", Path::new("data"), &io::Error::from_raw_os_error(EMFILE));
-        assert!(error.hint.unwrap().contains("ulimit"), "{}", error.message);
+    fn each_known_cause_has_its_own_hint() {
+        for (cause, advice) in [
+            (Errno::MFILE, "ulimit -n"),
+            (Errno::ACCESS, "owner and mode"),
+            (Errno::ROFS, "read-write"),
+            (Errno::NOSPC, "free space"),
+            (Errno::DQUOT, "quota"),
+        ] {
+            assert!(error(cause).hint.unwrap().contains(advice), "{cause}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_cause_has_no_hint() {
+        for cause in [Errno::IO, Errno::STALE, Errno::INVAL, Errno::NOMEM] {
+            assert_eq!(error(cause).hint, None, "{cause}");
+        }
+        assert_eq!(error(name_missing_feature("locks", Errno::IO.into())), error(Errno::IO));
+    }
+
+    #[test]
+    fn a_missing_feature_of_the_file_system_is_named() {
+        for cause in [Errno::NOLCK, Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP] {
+            let Error { message, hint, .. } = error(name_missing_feature("locks", cause.into()));
+            assert!(message.contains("the file system does not support locks"), "{message}");
+            assert!(hint.unwrap().contains("local disk"));
+        }
     }
 }

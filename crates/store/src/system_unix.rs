@@ -10,7 +10,7 @@ use rustix::fs::{FlockOperation, flock, statvfs};
 use rustix::io::Errno;
 
 use crate::atomic::for_owner;
-use crate::error::Error;
+use crate::error::{Error, name_missing_feature};
 
 /// The numbers of the device and of the inode.
 pub(crate) type FolderId = (u64, u64);
@@ -63,7 +63,7 @@ impl Lock {
                 _ = file.read_to_string(&mut content);
                 Err(in_use(&content))
             }
-            Err(error) => Err(Error::cannot("lock", path, &error.into())),
+            Err(error) => Err(Error::cannot("lock", path, &name_missing_feature("locks", error.into()))),
         }
     }
 }

@@ -26,7 +26,6 @@ const TASKS: &str = "tasks";
 /// The file with the access list and the key of the cluster.
 #[cfg(feature = "encryption")]
 const ACCESS: &str = "access";
-const CHECK_OWNER: &str = "check that the agent's user can read and write the data directory and all its files";
 
 /// The open files of a member. Each has a lock of its own, so that a slow one delays no other.
 #[derive(Debug)]
@@ -57,9 +56,7 @@ impl Files {
         #[cfg(feature = "tasks")]
         let results = gossip_store::Results::new(folder);
         let (committee, logged) = Log::open(folder).map_err(failure)?;
-        let before = Seen::read(folder).map_err(|error| {
-            Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", folder.display())).hint(CHECK_OWNER)
-        })?;
+        let before = Seen::read(folder).map_err(|error| Error::of_data_file("read", folder, &error))?;
         let seen = Some(SeenFile { folder: folder.into(), before, file: None, has_failed: false });
         let read = |batch: gossip_store::Batch| Batch { stamp: batch.generation, bytes: batch.writes };
         let stored = Stored {
@@ -126,9 +123,7 @@ impl Files {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             Ok(bytes) if bytes.is_empty() => Err(Error::new(ErrorKind::Disk, format!("{} is empty", path.display()))
                 .hint("restore it from a backup, or remove it and start with an open invite")),
-            read => read.map_err(|error| {
-                Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", path.display())).hint(CHECK_OWNER)
-            }),
+            read => read.map_err(|error| Error::of_data_file("read", &path, &error)),
         }
     }
 

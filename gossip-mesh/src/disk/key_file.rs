@@ -10,7 +10,7 @@ use gossip_member::{ClusterKeys, KeyMismatch};
 use gossip_store::atomic::write;
 
 use crate::builder::Wishes;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, Result};
 
 /// The file with the key ids. Version 0.1.8 only looks at whether it exists.
 const KEY_IDS: &str = "encrypted";
@@ -32,12 +32,8 @@ pub(crate) struct StoredKeys {
 
 impl KeyFile {
     pub(crate) fn read(&self) -> Result<StoredKeys> {
-        let read = |name| {
-            self.read_file(name).map_err(|error| {
-                Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", self.folder.join(name).display()))
-                    .hint("check that this user can read and write the data directory and all its files")
-            })
-        };
+        let read =
+            |name| self.read_file(name).map_err(|error| Error::of_data_file("read", &self.folder.join(name), &error));
         let ids = read(KEY_IDS)?;
         let access = read(ACCESS)?;
         let keys = ClusterKeys::decode(ids.as_deref().map(String::from_utf8_lossy).as_deref(), access.is_some());

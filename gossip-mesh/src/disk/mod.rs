@@ -161,6 +161,11 @@ impl<P: Address> Shared<P> {
     }
 }
 
+/// Returns advice for a write that has failed for this reason.
+pub(crate) fn advice(reason: &str) -> &'static str {
+    if reason == backlog::REASON { backlog::ADVICE } else { gossip_member::internal::disk_advice(reason) }
+}
+
 /// Returns whether it succeeded. A failure is only logged, because a full disk must not prevent the rotation of a
 /// stolen key.
 fn write_keys(file: &KeyFile, keys: &ClusterKeys) -> bool {

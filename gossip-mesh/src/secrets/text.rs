@@ -5,6 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use gossip_core::{KeyId, Keyring};
+use gossip_handle::internal::io_hint;
 use zeroize::Zeroizing;
 
 use crate::error::{Error, Result};
@@ -29,7 +30,12 @@ pub fn read_secret(path: &Path, name: &str, hint: &str) -> Result<Zeroizing<Stri
         let shown = if is_file_name(path) { &shown.to_string() } else { "(not shown: it may be the secret itself)" };
         Error::invalid(format!("cannot read the {name} file {shown}: {error}"))
     };
-    let file = File::open(path).map_err(|error| unreadable(error).hint(hint))?;
+    let file = File::open(path).map_err(|error| {
+        let is_denied = error.kind() == std::io::ErrorKind::PermissionDenied;
+        let hint =
+            if is_denied { Some("check the owner and mode of the file") } else { io_hint::for_path(&error, hint) };
+        Error { hint: hint.map(String::from), ..unreadable(error) }
+    })?;
     #[cfg(unix)]
     if std::os::unix::fs::MetadataExt::mode(&file.metadata().map_err(unreadable)?) & 0o007 != 0 {
         return Err(Error::invalid(format!("every user of this machine can read the {name} {shown}")).hint(format!(

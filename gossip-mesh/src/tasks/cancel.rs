@@ -5,6 +5,7 @@ use gossip_tasks::TaskId;
 use tokio::sync::oneshot;
 
 use super::{Queue, Submitted};
+use crate::disk::advice;
 use crate::error::{Error, ErrorKind, Result};
 use crate::internal::tasks::MeshTasksExt as _;
 use crate::lock;
@@ -30,10 +31,7 @@ impl<P: Address> Queue<P> {
         outcome.await.map_err(|_| self.0.runtime.explain(Error::interrupted()))?.map_err(|error| match error {
             CancelError::NotSaved(reason) => {
                 Error::new(ErrorKind::Disk, format!("the cancellation of the task {id} is not on this disk: {reason}"))
-                    .hint(
-                        "free up disk space or repair the data directory; until then, a restart may bring the task \
-                         back",
-                    )
+                    .hint(format!("{}; until then, a restart may bring the task back", advice(&reason)))
             }
             _ => {
                 Error::new(ErrorKind::Timeout, format!("the owner of the task {id} has not confirmed the cancellation"))

@@ -16,6 +16,7 @@ use gossip_tasks::{LARGE, News, Skill, Task, TaskId, Tasks};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::batch::{Follower, Update};
+use crate::disk::advice;
 use crate::error::{Error, ErrorKind};
 use crate::lock;
 use crate::mesh::Shared;
@@ -124,7 +125,7 @@ impl Clients {
             ErrorKind::Disk,
             format!("the task {id} was submitted to the cluster, but not saved to the local disk: {reason}"),
         )
-        .hint("make room on the disk or repair the data directory; the member keeps retrying the write");
+        .hint(format!("{}; the member keeps retrying the write", advice(reason)));
         self.update_batches(id, |update| update.safe = Some(Err(error.clone())));
     }
 

@@ -47,7 +47,7 @@ pub fn run(args: &TuneArgs, json: bool) -> Result<(), Failure> {
 
 fn unwritable(path: &Path, error: &io::Error) -> Failure {
     Failure::failed(format!("cannot write {}: {error}", path.display()))
-        .hint("pass the path of a writable file to --plot")
+        .file_hint(error, "pass the path of a writable file to --plot")
 }
 
 /// Runs each trial with each seed, and returns the outcomes, those with the least traffic first.

@@ -12,6 +12,7 @@ use gossip_core::{Instant, Node};
 
 #[cfg(feature = "access")]
 pub use crate::health::access::explain_refusal;
+pub use crate::health::disk_advice;
 pub use crate::health::keys::advice_on_full_store;
 
 /// Private methods of [`Services`](crate::Services) for the committee.

@@ -23,7 +23,7 @@ pub(in crate::agent) fn local_keyring() -> Result<Keyring, Failure> {
     };
     let path = folder.join("local.keyring");
     secret::create_if_absent(&path, Keyring::line).map_err(|error| {
-        Failure::input(format!("cannot create this user's key {}: {error}", path.display())).hint(KEY_HINT)
+        Failure::input(format!("cannot create this user's key {}: {error}", path.display())).file_hint(&error, KEY_HINT)
     })?;
     let keyring = gossip_mesh::secrets::read_keyring(&path).map_err(failure)?;
     tracing::info!("encrypting with this user's key for loopback clusters, {}", path.display());
@@ -42,8 +42,10 @@ pub(in crate::agent) fn http_token(args: &AgentArgs, socket: &Path) -> Result<To
         },
         |folder| folder.join("http-token"),
     );
-    let cannot =
-        |error| Failure::failed(format!("cannot create the HTTP token {}: {error}", path.display())).hint(TOKEN_HINT);
+    let cannot = |error| {
+        Failure::failed(format!("cannot create the HTTP token {}: {error}", path.display()))
+            .file_hint(&error, TOKEN_HINT)
+    };
     secret::create_if_absent(&path, |key| digits::write(&key[..16])).map_err(cannot)?;
 
     // The socket may be in a shared directory such as /tmp, where another user could have chosen the token.

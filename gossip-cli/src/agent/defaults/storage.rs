@@ -14,7 +14,8 @@ const HINT: &str = "start the agent in a directory that you can write to, choose
 /// Creates the directory unless it exists, and returns its absolute path.
 pub(in crate::agent) fn create_data_dir(folder: &Path) -> Result<PathBuf, Failure> {
     let shown = folder.display();
-    let cannot = |error| Failure::input(format!("cannot create the data directory {shown}: {error}")).hint(HINT);
+    let cannot =
+        |error| Failure::input(format!("cannot create the data directory {shown}: {error}")).file_hint(&error, HINT);
     let folder = path::absolute(folder).map_err(cannot)?;
 
     // In a shared directory such as /tmp, another user could have prepared it with keys and tasks.

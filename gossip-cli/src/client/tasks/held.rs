@@ -47,8 +47,10 @@ impl Held {
             Ok(file)
         };
         write().map_err(|error| {
-            Failure::failed(format!("cannot write {}: {error}", path.display()))
-                .hint("set XDG_RUNTIME_DIR to a private, writable directory for all `gossip task` commands")
+            Failure::failed(format!("cannot write {}: {error}", path.display())).file_hint(
+                &error,
+                "set XDG_RUNTIME_DIR to a private, writable directory for all `gossip task` commands",
+            )
         })
     }
 

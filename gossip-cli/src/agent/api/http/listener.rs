@@ -125,7 +125,7 @@ fn remove_stale(path: &Path) -> Result<(), Failure> {
 
 fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {
     Failure::failed(format!("cannot {what} {}: {error}", path.display()))
-        .hint("use --socket to choose a path in a directory that the agent can write to")
+        .file_hint(error, "use --socket to choose a path in a directory that the agent can write to")
 }
 
 /// Removes the socket's file when it is dropped, unless another one has taken its place.

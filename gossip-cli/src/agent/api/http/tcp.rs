@@ -80,8 +80,15 @@ impl HttpSettings {
 
 fn bind(addr: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
     let cannot = |error: io::Error| {
-        Failure::failed(format!("cannot listen at {addr} for HTTP: {error}"))
-            .hint("another agent may be using this port; use port 0 to pick a free one")
+        let failure = Failure::failed(format!("cannot listen at {addr} for HTTP: {error}"));
+        match error.kind() {
+            io::ErrorKind::AddrInUse => {
+                failure.hint("another agent may be using this port; use port 0 to pick a free one")
+            }
+            io::ErrorKind::AddrNotAvailable => failure.hint("use one of this machine's addresses"),
+            io::ErrorKind::PermissionDenied if addr.port() < 1024 => failure.hint("use a port of 1024 or higher"),
+            _ => failure,
+        }
     };
     let listener = listen(addr).map_err(cannot)?;
     let addr = listener.local_addr().map_err(cannot)?;
