@@ -31,7 +31,36 @@ fn members_that_all_hear_each_other_are_said_to() {
     assert_eq!((code, &answer["reachable"], &answer["working"]), (0, &true.into(), &12.into()), "{answer}");
     assert_eq!((&answer["asked"], &answer["answered"], &answer["sampled"]), (&4.into(), &4.into(), &false.into()));
     let text = first.run(&["reachability"]).ok().stdout;
-    assert_eq!(text, "everybody is reachable: asked 4, answered 4, working links 12\n");
+    assert_eq!(text, "everybody is reachable: asked 4, answered 4, working links 12, working TCP connections 12\n");
+}
+
+#[test]
+fn ports_that_forward_only_udp_fail_the_test() {
+    let site = Site::new();
+    let (relay, _listeners) = Relay::with_silent_tcp(2);
+    let first = relay.start_with_options(&site, 0, "a", &[]);
+    let second = relay.start_with_options(&site, 1, "b", &[]);
+    [&first, &second].iter().for_each(|agent| agent.wait_for_alive(&["a", "b"]));
+    finds(&first, 1, |answer| answer["working"] == 2 && answer["tcp_broken"][0]["back"] == false);
+
+    with_growing_timeout(1000, |timeout| {
+        let ended = second.run(&["reachability", "--timeout", timeout]);
+        let is_explained = ended.stdout.contains("TCP is blocked") && ended.stderr.contains("hint: allow TCP");
+        if is_explained && ended.code == 1 { Ok(()) } else { Err((ended.stdout, ended.stderr)) }
+    });
+}
+
+#[test]
+fn a_member_without_tcp_passes_and_is_named_as_not_tested() {
+    let site = Site::new();
+    let first = site.start("a", &[]);
+    let others =
+        [site.start("b", &["--join", first.addr()]), site.start("c", &["--join", first.addr(), "--no-stream"])];
+    [&first].into_iter().chain(&others).for_each(|agent| agent.wait_for_alive(&["a", "b", "c"]));
+    let untested = json!([{ "member": "c", "reason": "disabled" }]);
+    finds(&others[1], 0, |answer| answer["tcp_working"] == 2 && answer["tcp_untested"] == untested);
+    let notes = first.run(&["reachability", "--timeout", "20s"]).ok().stderr;
+    assert_eq!(notes, "TCP was not tested for c: configured without TCP\n");
 }
 
 #[test]
@@ -45,6 +74,7 @@ fn a_named_node_of_an_adapter_is_shown_by_its_name_and_is_reachable() {
     runtime.block_on(node.handle().join(agent.addr().parse().unwrap())).unwrap();
     agent.wait_for_alive(&["a", "web-1"]);
     finds(&agent, 0, |answer| answer["unheard"] == json!([]) && answer["silent"] == json!(["web-1"]));
+    finds(&agent, 0, |answer| answer["tcp_untested"].as_array().unwrap().iter().any(|it| it["reason"] == "no_report"));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use gossip_tasks::{ArchiveJob, News, TaskId};
 use crate::disk::Write;
 use crate::inbox::InboxMessage;
 use crate::query;
-use crate::reach::Findings;
+use crate::reach::{ConnectionTest, Findings};
 
 /// An I/O request for the driver or an event for the application, from [`Member::poll`](crate::Member::poll) or
 /// [`Services::poll`](crate::Services::poll).
@@ -33,6 +33,10 @@ pub enum Output<P> {
     Query(query::News),
     /// The results of the reachability test with this id.
     Reach(u64, Findings),
+    /// Test this connection, and then call
+    /// [`Reach::handle_connection_test`](crate::reach::Reach::handle_connection_test). Only emitted after
+    /// [`Reach::enable_connection_tests`](crate::reach::Reach::enable_connection_tests).
+    TestConnection(ConnectionTest),
     /// An event from the committee.
     #[cfg(feature = "committee")]
     Committee(ClientNews),

@@ -4,6 +4,7 @@ mod support;
 
 mod advertise;
 mod advice;
+mod connection_tests;
 mod contacts;
 mod delivery;
 mod disk;

@@ -1,14 +1,16 @@
 //! Reachability tests. Every member automatically takes part in tests started by others.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_member::reach::{AskError, Findings};
+use futures_lite::future::or;
+use gossip_member::reach::{AskError, ConnectionTest, Findings};
 use tokio::sync::oneshot;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::internal::MeshExt as _;
 use crate::lock;
-use crate::mesh::Mesh;
+use crate::mesh::{Mesh, Phase, Shared};
 use crate::transport::Address;
 
 /// Cancels a round when its caller goes away.
@@ -22,7 +24,8 @@ impl<P: Address> Drop for Round<'_, P> {
 
 /// # Testing reachability
 impl<P: Address> Mesh<P> {
-    /// Tests which members can reach each other. Waits until all have reported or the timeout expires.
+    /// Tests which members can reach each other, and open TCP connections to each other. Waits until all have reported
+    /// or the timeout expires.
     ///
     /// # Errors
     /// Returns an error if the timeout is out of range, or another test of this member is in flight.
@@ -41,6 +44,23 @@ impl<P: Address> Mesh<P> {
         };
         let runtime = &self.shared.runtime;
         runtime.unless_stalled(time, findings).await.ok_or_else(Error::stalled)?.map_err(|_| runtime.stopped_error())
+    }
+}
+
+impl<P: Address> Shared<P> {
+    /// Tests a connection in the background, and passes the result to the member.
+    pub(crate) fn spawn_connection_test(self: &Arc<Self>, test: ConnectionTest) {
+        let Some(result) = self.queries.connection_tester.get().map(|start| start(test)) else { return };
+        let shared = Arc::clone(self);
+        self.runtime.spawn(Box::pin(async move {
+            let report = async {
+                let result = result.await;
+                shared
+                    .services
+                    .with(|services, node, now| services.reach().handle_connection_test(node, now, test, result));
+            };
+            or(shared.reached(Phase::Closed), report).await;
+        }));
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gossip_core::NodeId;
 
-use super::message::Link;
+use super::message::{Link, Tcp};
 
 /// The links of one member, as it reports them.
 pub(super) type Report = BTreeMap<NodeId, Link>;
@@ -31,6 +31,28 @@ pub struct Findings {
     pub contested: Vec<(NodeId, NodeId)>,
     /// Members that reach each other through a relay. Unless one is behind NAT, their direct link is also in `broken`.
     pub relayed: Vec<Relayed>,
+    /// Number of new TCP connections that worked. Each member of a pair opens one.
+    pub tcp_working: usize,
+    /// Members that cannot open a TCP connection to another. A pair that fails in both directions is listed once.
+    pub tcp_broken: Vec<Broken>,
+    /// Reachable members to which no TCP connection was tested.
+    pub tcp_untested: Vec<(NodeId, Untested)>,
+}
+
+/// The reason why no TCP connection to a member was tested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Untested {
+    /// The member is configured without TCP.
+    Disabled,
+    /// The member is not reachable at its advertised address, so it only opens connections.
+    BehindNat,
+    /// The member does not support the test: it runs 0.1.8 or earlier, or uses another transport.
+    Unsupported,
+    /// The member did not report, for example because it is a plain node.
+    NoReport,
+    /// The member accepts test connections, but no other member has completed a test.
+    NoTester,
 }
 
 /// A member that reaches another one through a third.
@@ -55,6 +77,17 @@ pub struct Broken {
     pub back: Option<bool>,
 }
 
+impl Broken {
+    /// Returns the broken link between two members, if either direction is known to fail.
+    fn between(a: NodeId, b: NodeId, there: Option<bool>, back: Option<bool>) -> Option<Self> {
+        match (there, back) {
+            (Some(false), _) => Some(Self { from: a, to: b, back }),
+            (_, Some(false)) => Some(Self { from: b, to: a, back: there }),
+            _ => None,
+        }
+    }
+}
+
 impl Findings {
     /// Combines the reports. `live` and `down` are the initiator's view of the membership.
     pub(super) fn new(live: &BTreeSet<NodeId>, down: Vec<NodeId>, reports: &BTreeMap<NodeId, Report>) -> Self {
@@ -68,11 +101,7 @@ impl Findings {
             heard.extend(
                 [(there, a), (back, b)].iter().filter(|(delivers, _)| *delivers == Some(true)).map(|(_, id)| *id),
             );
-            match (there, back) {
-                (Some(false), _) => findings.broken.push(Broken { from: a, to: b, back }),
-                (_, Some(false)) => findings.broken.push(Broken { from: b, to: a, back: there }),
-                _ => {}
-            }
+            findings.broken.extend(Broken::between(a, b, there, back));
         }
         for id in live.iter().filter(|id| !answered(id)) {
             let list = if heard.contains(id) { &mut findings.silent } else { &mut findings.unheard };
@@ -84,12 +113,44 @@ impl Findings {
         }
         findings.broken.sort_unstable();
         findings.relayed = relayed(live, reports);
+        findings.add_tcp(live, reports);
         findings
     }
 
-    /// Returns whether no link is known to be broken, and no member is unheard from, down or declared down by another.
+    fn add_tcp(&mut self, live: &BTreeSet<NodeId>, reports: &BTreeMap<NodeId, Report>) {
+        let state = |by, of| reports.get(&by).and_then(|report| report.get(&of)).map_or(Tcp::Unknown, |link| link.tcp);
+        let connects = |from, to| match state(from, to) {
+            Tcp::Works => Some(true),
+            Tcp::Blocked => Some(false),
+            _ => None,
+        };
+        let mut tested = BTreeSet::new();
+        for (a, b) in pairs(reports) {
+            let (there, back) = (connects(a, b), connects(b, a));
+            self.tcp_working += usize::from(there == Some(true)) + usize::from(back == Some(true));
+            self.tcp_broken.extend(Broken::between(a, b, there, back));
+            tested.extend(there.map(|_| b).into_iter().chain(back.map(|_| a)));
+        }
+        self.tcp_broken.sort_unstable();
+
+        let reason = |id| match state(id, id) {
+            Tcp::Disabled => Untested::Disabled,
+            Tcp::BehindNat => Untested::BehindNat,
+            Tcp::Accepts => Untested::NoTester,
+            _ if reports.contains_key(&id) => Untested::Unsupported,
+            _ => Untested::NoReport,
+        };
+        let untested = live.iter().filter(|id| !tested.contains(*id) && self.unheard.binary_search(id).is_err());
+        if live.len() > 1 {
+            self.tcp_untested = untested.map(|id| (*id, reason(*id))).collect();
+        }
+    }
+
+    /// Returns whether no link or TCP connection is known to be broken, and no member is unheard from, down or declared
+    /// down by another.
     pub fn all_reachable(&self) -> bool {
-        self.broken.is_empty() && self.unheard.is_empty() && self.down.is_empty() && self.contested.is_empty()
+        let links_work = self.broken.is_empty() && self.tcp_broken.is_empty();
+        links_work && self.unheard.is_empty() && self.down.is_empty() && self.contested.is_empty()
     }
 }
 
@@ -128,7 +189,8 @@ fn delivers(reports: &BTreeMap<NodeId, Report>, from: NodeId, to: NodeId) -> Opt
 mod tests {
     use super::*;
 
-    const BOTH: Link = Link { tried: true, acknowledged: true, heard: true, down: false, is_route: false };
+    const BOTH: Link =
+        Link { tried: true, acknowledged: true, heard: true, down: false, is_route: false, tcp: Tcp::Unknown };
 
     fn id(name: char) -> NodeId {
         NodeId::from_bytes([name as u8; 16])

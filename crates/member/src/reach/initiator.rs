@@ -14,8 +14,9 @@ use super::findings::{Findings, Report};
 use super::message::{MAX_TIMEOUT, Part, RoundRequest};
 use super::{MAX_DOWN, MAX_SENDERS, MAX_TARGETS, MIN_ROUND_INTERVAL, Reach};
 
-/// Maximum number of links in one report.
-const MAX_LINKS: usize = MAX_TARGETS + MAX_SENDERS + MAX_DOWN;
+/// Maximum number of links in one report: its targets, their routes, the senders of tokens and offers, the members that
+/// are down, and the reporting member.
+const MAX_LINKS: usize = 3 * MAX_TARGETS + MAX_SENDERS + MAX_DOWN + 1;
 
 /// The reason why a round could not start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,13 @@
-//! The wire format of reachability tests: the request (*question*) that starts a round, probes (*tokens*), and reports.
+//! The wire format of reachability tests: the request (*question*) that starts a round, probes (*tokens*), offers
+//! and reports.
 //!
 //! ```text
 //! question = round (8 bytes), time for tokens in ms (4), when all is over in Unix ms (8)
 //! token    = 1 (1 byte), round (8)
 //! report   = 2 (1 byte), round (8), number of this part (1), of how many (1), entries
-//! entry    = id (16), what is known of it (1): 1 a token was sent, 2 acknowledged, 4 its token came, 8 held down
+//! offer    = 3 (1 byte), round (8), token for a test connection (16)
+//! entry    = id (16), what is known of it (1): 1 a token was sent, 2 acknowledged, 4 its token came, 8 held down,
+//!            plus 16 times the number of its TCP state
 //! route    = first half of a member's id (8), first half of its relay's id (8), 128; in place of an entry
 //! ```
 //! Integers are big-endian.
@@ -13,11 +16,14 @@ use std::time::Duration;
 
 use gossip_core::NodeId;
 
+use super::ConnectionToken;
+
 /// Maximum duration of a round.
 pub(super) const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 
 const TOKEN: u8 = 1;
 const REPORT: u8 = 2;
+const OFFER: u8 = 3;
 /// Sizes of an entry and of a report's header.
 const ENTRY_BYTES: usize = 17;
 const REPORT_HEADER_BYTES: usize = 11;
@@ -72,6 +78,28 @@ pub(super) struct Link {
     pub(super) down: bool,
     /// The entry describes a relay, and its id was built by [`route`].
     pub(super) is_route: bool,
+    pub(super) tcp: Tcp,
+}
+
+/// What a report says about TCP connections to a member. The last three states describe the reporting member itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Tcp {
+    #[default]
+    Unknown = 0,
+    /// A new connection has carried a frame in each direction.
+    Works = 1,
+    /// No new connection did, although the member offered to accept one.
+    Blocked = 2,
+    Accepts = 3,
+    Disabled = 4,
+    BehindNat = 5,
+}
+
+impl Tcp {
+    fn from_number(number: u8) -> Self {
+        let known = [Self::Works, Self::Blocked, Self::Accepts, Self::Disabled, Self::BehindNat];
+        known.into_iter().find(|state| *state as u8 == number).unwrap_or_default()
+    }
 }
 
 /// The id of the entry that says that `to` is reached through `via`.
@@ -83,17 +111,19 @@ pub(super) fn route(to: NodeId, via: NodeId) -> NodeId {
 
 impl Link {
     fn bits(self) -> u8 {
-        let Self { tried, acknowledged, heard, down, is_route } = self;
+        let Self { tried, acknowledged, heard, down, is_route, tcp } = self;
         u8::from(tried)
             | u8::from(acknowledged) << 1
             | u8::from(heard) << 2
             | u8::from(down) << 3
+            | (tcp as u8) << 4
             | u8::from(is_route) << 7
     }
 
     fn from_bits(bits: u8) -> Self {
         let has = |bit: u8| bits & (1 << bit) != 0;
-        Self { tried: has(0), acknowledged: has(1), heard: has(2), down: has(3), is_route: has(7) }
+        let tcp = Tcp::from_number((bits >> 4) & 0b111);
+        Self { tried: has(0), acknowledged: has(1), heard: has(2), down: has(3), is_route: has(7), tcp }
     }
 }
 
@@ -110,6 +140,7 @@ pub(super) struct Part {
 pub(super) enum Message {
     Token(u64),
     Report(u64, Part),
+    Offer(u64, ConnectionToken),
 }
 
 impl Message {
@@ -119,6 +150,7 @@ impl Message {
         let round = u64::from_be_bytes(*round);
         match (*kind, rest) {
             (TOKEN, []) => Some(Self::Token(round)),
+            (OFFER, token) => Some(Self::Offer(round, token.try_into().ok()?)),
             (REPORT, [number, of, entries @ ..]) if number < of && entries.len() % ENTRY_BYTES == 0 => {
                 let link = |entry: &[u8]| {
                     let (id, bits) = entry.split_first_chunk()?;
@@ -134,6 +166,10 @@ impl Message {
 
 pub(super) fn token(round: u64) -> Vec<u8> {
     [&[TOKEN][..], &round.to_be_bytes()].concat()
+}
+
+pub(super) fn offer(round: u64, token: ConnectionToken) -> Vec<u8> {
+    [&[OFFER][..], &round.to_be_bytes(), &token].concat()
 }
 
 /// Splits a report into parts of at most `max` bytes. Links that do not fit in 255 parts are omitted.
@@ -185,6 +221,22 @@ mod tests {
             .collect();
         assert_eq!(read, links);
         assert_eq!(report(7, &[], 1000).len(), 1, "nothing to say is said");
+    }
+
+    /// `docs/wire-format.md` has the same bytes.
+    #[test]
+    fn offers_and_tcp_states_have_their_golden_bytes() {
+        let golden = b"\x03\0\0\0\0\0\0\0\x07ABCDEFGHIJKLMNOP";
+        assert_eq!(offer(7, *b"ABCDEFGHIJKLMNOP"), golden);
+        assert_eq!(Message::decode(golden), Some(Message::Offer(7, *b"ABCDEFGHIJKLMNOP")));
+        assert_eq!(Message::decode(&golden[..24]), None);
+
+        let states = [Tcp::Unknown, Tcp::Works, Tcp::Blocked, Tcp::Accepts, Tcp::Disabled, Tcp::BehindNat];
+        for (tcp, bits) in states.into_iter().zip([0x01, 0x11, 0x21, 0x31, 0x41, 0x51]) {
+            let link = Link { tried: true, tcp, ..Link::default() };
+            assert_eq!((link.bits(), Link::from_bits(bits)), (bits, link));
+        }
+        assert_eq!([0x60, 0x70].map(Link::from_bits), [Link::default(); 2], "reserved states");
     }
 
     #[test]

@@ -6,26 +6,29 @@
 //! ```text
 //! asker ── question (broadcast) ──> all        so that it arrives by way of others, too
 //! each  ── token (direct message) ─> others    acknowledged: both directions work; heard: one does
+//! each  ── offer (direct message) ─> others    which each open a new TCP connection to the sender
 //! each  ── report (direct message) > asker     or a broadcast, if nothing gets through to the asker
 //! ```
 //!
 //! A member initiates one round at a time and at most one per second, and takes part in up to four. In each round it
 //! sends a report of a few datagrams, and up to [`MAX_TARGETS`] 9-byte tokens, which are retransmitted until they are
-//! acknowledged or fail.
+//! acknowledged or fail. It sends as many offers, and tests as many connections.
 
+mod connections;
 mod findings;
 mod initiator;
 mod message;
 mod responder;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::reserved::{port, topic};
 use gossip_core::{Event, Instant, Layer, Node, NodeId, Peer};
 
-pub use findings::{Broken, Findings, Relayed};
+pub use connections::{ConnectionResult, ConnectionTest, ConnectionToken};
+pub use findings::{Broken, Findings, Relayed, Untested};
 pub use initiator::AskError;
 
 use message::{Message, RoundRequest};
@@ -50,12 +53,16 @@ pub struct Reach {
     rounds: Vec<responder::Round>,
     /// Times at which the last rounds began.
     begun: Vec<Instant>,
-    /// The senders of tokens, by round.
+    /// The senders of tokens and offers, by round.
     heard: BTreeMap<u64, responder::ReceivedTokens>,
     /// Messages in flight, with the round of each token.
     sent: BTreeMap<DirectId, Option<u64>>,
     /// Parts of reports that are not acknowledged yet, and when they are broadcast instead.
     reports: BTreeMap<DirectId, (Instant, Vec<u8>)>,
+    /// This member's token, if its driver supports connection tests.
+    connection_token: Option<ConnectionToken>,
+    /// The tests that the driver has yet to start.
+    connection_tests: VecDeque<ConnectionTest>,
 }
 
 impl Reach {
@@ -73,6 +80,7 @@ impl Reach {
         match Message::decode(bytes) {
             Some(Message::Token(round)) => self.handle_token(now, from, round),
             Some(Message::Report(round, part)) => self.handle_report(from, round, part),
+            Some(Message::Offer(round, token)) => self.handle_offer(now, from, round, token),
             None => {}
         }
     }
@@ -111,6 +119,7 @@ impl<P: Peer> Layer<P> for Reach {
 
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         self.report_ended(node, now);
+        self.retry_connections(now);
         self.broadcast_overdue(node, now);
         if self.pending.as_ref().is_some_and(|pending| pending.deadline <= now) {
             self.end();
@@ -118,12 +127,12 @@ impl<P: Peer> Layer<P> for Reach {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        let rounds = self.rounds.iter().map(|round| round.until);
+        let rounds = self.rounds.iter().map(|round| round.connections.retry_at.unwrap_or(round.until));
         let reports = self.reports.values().map(|(at, _)| *at);
         rounds.chain(reports).chain(self.pending.as_ref().map(|pending| pending.deadline)).min()
     }
 
     fn has_news(&self) -> bool {
-        self.findings.is_some()
+        self.findings.is_some() || !self.connection_tests.is_empty()
     }
 }

@@ -9,7 +9,8 @@ use gossip_core::reserved::{port, topic};
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 use siphasher::sip::SipHasher13;
 
-use super::message::{self, Link, RoundRequest};
+use super::connections::{ConnectionToken, Connections};
+use super::message::{self, Link, RoundRequest, Tcp};
 use super::{MAX_DOWN, MAX_SENDERS, MAX_TARGETS, MIN_ROUND_INTERVAL, Reach};
 
 /// Maximum number of rounds that a member runs concurrently, or starts within one [`MIN_ROUND_INTERVAL`]. Others are
@@ -28,27 +29,40 @@ pub(super) struct Round {
     links: BTreeMap<NodeId, Link>,
     /// Whether tokens went to a sample of the members only.
     is_sampled: bool,
+    pub(super) connections: Connections,
 }
 
-/// The senders of a round's tokens.
-#[derive(Debug)]
+impl Round {
+    pub(super) fn id(&self) -> u64 {
+        self.question.round
+    }
+}
+
+/// The senders of a round's tokens and offers.
+#[derive(Debug, Default)]
 pub(super) struct ReceivedTokens {
     since: Instant,
     senders: BTreeSet<NodeId>,
+    pub(super) offers: BTreeMap<NodeId, ConnectionToken>,
 }
 
 impl Reach {
     pub(super) fn handle_token(&mut self, now: Instant, from: NodeId, round: u64) {
+        let heard = self.heard_in(now, round);
+        if heard.senders.len() < MAX_SENDERS {
+            heard.senders.insert(from);
+        }
+    }
+
+    /// Returns what has arrived in a round, and evicts the oldest round if there are too many.
+    pub(super) fn heard_in(&mut self, now: Instant, round: u64) -> &mut ReceivedTokens {
         if self.heard.len() >= MAX_TOKEN_ROUNDS
             && !self.heard.contains_key(&round)
             && let Some(oldest) = self.heard.iter().min_by_key(|(_, heard)| heard.since).map(|(round, _)| *round)
         {
             self.heard.remove(&oldest);
         }
-        let heard = self.heard.entry(round).or_insert_with(|| ReceivedTokens { since: now, senders: BTreeSet::new() });
-        if heard.senders.len() < MAX_SENDERS {
-            heard.senders.insert(from);
-        }
+        self.heard.entry(round).or_insert_with(|| ReceivedTokens { since: now, ..ReceivedTokens::default() })
     }
 
     /// Starts a round and sends tokens, unless the round has expired or too many are running.
@@ -77,9 +91,14 @@ impl Reach {
                 links.insert(to, Link { tried: true, ..Link::default() });
                 self.sent.insert(id, Some(question.round));
                 node.test_direct_path(now, to);
+                self.send_offer(node, now, to, question.round);
             }
         }
-        self.rounds.push(Round { question, initiator, begun: now, until: now + question.window, links, is_sampled });
+
+        let until = now + question.window;
+        let connections = Connections::new(self.connection_token.map(|_| now + question.window / 2));
+        self.rounds.push(Round { question, initiator, begun: now, until, links, is_sampled, connections });
+        self.accept_offers(question.round);
         self.report_ended(node, now);
     }
 
@@ -103,27 +122,34 @@ impl Reach {
         true
     }
 
-    /// Reports the rounds that have timed out. A round ends early once all peers have acknowledged, because there is
-    /// nothing left to learn.
+    /// Reports the rounds that have timed out. A round ends early once all peers have acknowledged and accepted a
+    /// connection, because there is nothing left to learn.
     pub(super) fn report_ended<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         // A member that runs only the membership protocol cannot take part, which says nothing about its links.
         let members = node.members();
         for round in &mut self.rounds {
             round.links.retain(|id, _| members.accepts_direct_messages(*id));
         }
-        let has_ended = |node: &Node<P>, round: &Round| {
-            let works = |(id, link): (&NodeId, &Link)| link.acknowledged && !is_direct_link_broken(node, *id);
-            round.until <= now || !round.is_sampled && round.links.iter().all(works)
-        };
-        while let Some(at) = self.rounds.iter().position(|round| has_ended(node, round)) {
+        while let Some(at) = self.rounds.iter().position(|round| self.has_ended(node, now, round)) {
             let round = self.rounds.remove(at);
+            self.connection_tests.retain(|test| test.round != round.id());
             self.report(node, now, round);
         }
     }
 
+    fn has_ended<P: Peer>(&self, node: &Node<P>, now: Instant, round: &Round) -> bool {
+        let works = |(id, link): (&NodeId, &Link)| link.acknowledged && !is_direct_link_broken(node, *id);
+        // A new member also receives rounds that the others have finished, so their offers never arrive. Waiting for
+        // them must not keep it out of the next round.
+        let may_wait = self.rounds.len() < MAX_ROUNDS;
+        let offering = round.links.keys().copied().filter(|id| may_wait && self.expects_offer(node, now, *id));
+        round.until <= now
+            || !round.is_sampled && round.links.iter().all(works) && round.connections.are_complete(offering)
+    }
+
     /// Sends the report to the initiator.
     fn report<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, round: Round) {
-        let Round { question, initiator, begun, mut links, .. } = round;
+        let Round { question, initiator, begun, mut links, connections, .. } = round;
         let heard = self.heard.get(&question.round).into_iter().flat_map(|heard| &heard.senders);
         heard.for_each(|from| links.entry(*from).or_default().heard = true);
         let relayed = links.iter().filter(|(_, link)| link.acknowledged);
@@ -133,6 +159,11 @@ impl Reach {
             // Tokens and acks went through the relay, so only the peer's direct probe says anything about this link.
             (link.acknowledged, link.heard) =
                 (false, node.tested_by(*id).is_some_and(|at| begun.since(at) < MIN_ROUND_INTERVAL));
+        }
+        connections.add_results(&mut links);
+        let own_tcp = self.own_tcp(node);
+        if own_tcp != Tcp::Unknown {
+            links.entry(node.identity().id).or_default().tcp = own_tcp;
         }
         links.extend(routes.into_iter().map(|id| (id, Link { is_route: true, ..Link::default() })));
         let down = node.members().iter().filter(|member| member.status == Status::Down);

@@ -279,6 +279,7 @@ impl<P: Peer> Services<P> {
             let output = (self.poll_inbox(node, now))
                 .or_else(|| self.contacts.poll_lookup().map(Output::Lookup))
                 .or_else(|| self.queries.poll_news().map(Output::Query))
+                .or_else(|| self.reach.poll_connection_test().map(Output::TestConnection))
                 .or_else(|| self.reach.poll_news().map(|(round, findings)| Output::Reach(round, findings)));
             #[cfg(feature = "tasks")]
             let output = output.or_else(|| self.poll_task_handoff(node, now));

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use gossip_api::current::{BrokenLink, Contested, Reachability, RelayedLink, TestReachability};
-use gossip_member::reach::MAX_TARGETS;
+use gossip_api::current::{BrokenLink, Contested, Reachability, RelayedLink, TestReachability, UntestedMember};
+use gossip_member::reach::{Broken, MAX_TARGETS, Untested};
 
 use crate::agent::api::error::ApiError;
 use crate::agent::api::names::{name_of, names_of};
@@ -18,7 +18,9 @@ pub(crate) async fn test(state: &State, request: TestReachability) -> Result<Rea
     Ok(state.handle.inspect(|node, _| {
         let members = node.members();
         let name = |id| name_of(&members, id);
-        let (broken, contested) = (findings.broken.iter(), findings.contested.iter());
+        let link = |it: &Broken| BrokenLink { from: name(it.from), to: name(it.to), back: it.back };
+        let untested = |&(id, reason): &(_, Untested)| UntestedMember { member: name(id), reason: word(reason).into() };
+        let contested = findings.contested.iter();
         let relayed = findings.relayed.iter();
         Reachability {
             reachable: findings.all_reachable(),
@@ -26,7 +28,7 @@ pub(crate) async fn test(state: &State, request: TestReachability) -> Result<Rea
             answered: findings.answered,
             sampled: findings.asked > MAX_TARGETS + 1,
             working: findings.working,
-            broken: broken.map(|it| BrokenLink { from: name(it.from), to: name(it.to), back: it.back }).collect(),
+            broken: findings.broken.iter().map(link).collect(),
             unheard: names_of(&members, &findings.unheard),
             silent: names_of(&members, &findings.silent),
             down: names_of(&members, &findings.down),
@@ -34,6 +36,19 @@ pub(crate) async fn test(state: &State, request: TestReachability) -> Result<Rea
                 .map(|it| RelayedLink { from: name(it.from), to: name(it.to), via: name(it.via) })
                 .collect(),
             contested: contested.map(|(by, held)| Contested { by: name(*by), member: name(*held) }).collect(),
+            tcp_working: findings.tcp_working,
+            tcp_broken: findings.tcp_broken.iter().map(link).collect(),
+            tcp_untested: findings.tcp_untested.iter().map(untested).collect(),
         }
     }))
+}
+
+fn word(reason: Untested) -> &'static str {
+    match reason {
+        Untested::Disabled => "disabled",
+        Untested::BehindNat => "behind_nat",
+        Untested::NoReport => "no_report",
+        Untested::NoTester => "no_tester",
+        _ => "unsupported",
+    }
 }
