@@ -41,6 +41,9 @@ const MESSAGES: [(&str, Place, Generator); 7] = [
     ("report", Place::Topic(topic::REACH_REPORT), report),
 ];
 
+/// The last message on that page. It follows an escape, so that the committed inputs keep their meaning.
+const OFFER: (&str, Place, Generator) = ("offer", Place::Port(port::REACHABILITY), offer);
+
 /// Takes the input as honest queries and tests, and as lies.
 ///
 /// # Panics
@@ -50,6 +53,9 @@ pub fn queries(bytes: &[u8]) {
     let mut network = machine::cluster(None);
     let is_ready = |machines: &[Machine]| machines.iter().all(|it| it.member.services.phase() == Phase::Ready);
     assert!(network.run_until(Duration::from_secs(10), is_ready), "the members do not start");
+    for at in 0..LIAR {
+        network.hosts[at].member.services.reach().enable_connection_tests([0; 16]);
+    }
 
     let mut number = 0;
     for _ in 0..STEPS {
@@ -81,7 +87,7 @@ pub fn queries(bytes: &[u8]) {
 }
 
 fn send(network: &mut Network<Machine>, number: u64, input: &mut Input<'_>) {
-    let (_, place, generator) = MESSAGES[input.below(MESSAGES.len())];
+    let (_, place, generator) = if input.escape() { OFFER } else { MESSAGES[input.below(MESSAGES.len())] };
     let number = if input.byte() < 224 { number } else { input.number() };
     let message = if input.byte() < 240 { generator(number, input) } else { input.bytes(255).to_vec() };
     let node = &mut network.hosts[LIAR].member.node;
@@ -119,6 +125,10 @@ fn test(number: u64, input: &mut Input<'_>) -> Vec<u8> {
 
 fn token(number: u64, _: &mut Input<'_>) -> Vec<u8> {
     [&[1], &number.to_be_bytes()[..]].concat()
+}
+
+fn offer(number: u64, input: &mut Input<'_>) -> Vec<u8> {
+    [&[3], &number.to_be_bytes()[..], &[input.byte(); 16]].concat()
 }
 
 fn report(number: u64, input: &mut Input<'_>) -> Vec<u8> {
@@ -171,6 +181,7 @@ mod tests {
         let kinds: Vec<_> = table.lines().skip(2).map(|row| row.split('|').nth(1).unwrap().trim()).collect();
         let mut generated = MESSAGES.map(|(name, ..)| name).to_vec();
         generated.dedup();
+        generated.push(OFFER.0);
         assert_eq!(generated, kinds);
     }
 }

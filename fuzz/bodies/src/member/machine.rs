@@ -6,6 +6,7 @@ use std::num::NonZeroU32;
 use gossip_committee::Answer;
 use gossip_committee::registry::{ClientNews, Reply};
 use gossip_core::{Instant, Node, NodeId};
+use gossip_member::reach::ConnectionResult;
 use gossip_member::{
     Declared, Growth, InboxMessage, Member, OpenError, Output, Profile, Settings, Stored, Write, query,
 };
@@ -105,6 +106,12 @@ impl Machine {
             Output::Task(News::Ended(id)) => self.seen.ended.push(id),
             Output::Committee(ClientNews::Answer { answer, .. }) => self.seen.answer = answer,
             Output::Query(news) => self.take_query(now, news),
+            Output::TestConnection(test) => {
+                let results = [ConnectionResult::Echoed, ConnectionResult::Failed, ConnectionResult::Skipped];
+                if let Some(result) = results.get(usize::from(test.token[0] % 4)) {
+                    services.reach().handle_connection_test(node, now, test, *result);
+                }
+            }
             _ => {}
         }
     }
