@@ -82,6 +82,7 @@ mod snapshots;
 mod stream_lane;
 mod switching;
 mod task_defaults;
+mod task_lists;
 mod task_results;
 mod tasks;
 mod text_and_bytes;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_core::{Instant, NodeId};
-use gossip_tasks::{Record, Skill, StateCounts, TaskId, Tasks};
+use gossip_tasks::{Skill, StateCounts, Tasks};
 
 /// Maximum number of skills with a row of their own. It bounds the labels of the metrics.
 const MAX_SKILLS: usize = 128;
@@ -36,15 +36,17 @@ pub(super) fn summarise(tasks: &mut Tasks, me: NodeId, now: Instant, only: Optio
     let mut origins: BTreeSet<NodeId> = tasks.counts_by_skill().map(|(origin, ..)| origin).collect();
     origins.retain(|origin| *origin == me || tasks.keepers(*origin).first().is_some_and(|owner| owner.id == me));
 
-    let mut by_skill: BTreeMap<&Skill, SkillSummary> = BTreeMap::new();
+    let mut by_skill: BTreeMap<Skill, SkillSummary> = BTreeMap::new();
     for (origin, skill, counts) in tasks.counts_by_skill() {
         if origins.contains(&origin) && only.is_none_or(|only| only == skill) {
-            by_skill.entry(skill).or_default().add_counts(counts);
+            by_skill.entry(skill.clone()).or_default().add_counts(counts);
         }
     }
-    for (id, record) in origins.iter().flat_map(|origin| tasks.due_tasks(now, *origin)) {
-        if let Some(row) = by_skill.get_mut(&record.task.skill).filter(|_| tasks.retry_at(id) <= Some(now)) {
-            row.mark_due(tasks, now, id, record);
+    for origin in origins {
+        for (skill, count, longest_wait) in tasks.due_by_skill(now, origin) {
+            if let Some(row) = by_skill.get_mut(skill) {
+                row.mark_due(count, longest_wait);
+            }
         }
     }
 
@@ -64,13 +66,10 @@ impl SkillSummary {
         self.done += counts.done;
     }
 
-    fn mark_due(&mut self, tasks: &Tasks, now: Instant, id: TaskId, record: &Record) {
-        // The age includes the time before a restart, which the time in the present state does not.
-        let overdue = tasks.age(now, id).unwrap_or_default().saturating_sub(record.extras.delay());
-        let wait = if record.starts == 0 { overdue } else { overdue.min(now.since(record.since)) };
-        self.delayed -= 1;
-        self.due += 1;
-        self.oldest_wait = self.oldest_wait.max(Some(wait));
+    fn mark_due(&mut self, count: usize, longest_wait: Duration) {
+        self.delayed -= count;
+        self.due += count;
+        self.oldest_wait = self.oldest_wait.max(Some(longest_wait));
     }
 
     fn plus(mut self, other: &Self) -> Self {

@@ -9,27 +9,23 @@ use gossip_core::{Instant, NodeId};
 
 use super::Store;
 use super::bodies::Body;
-use super::counts::Stage;
+use super::counts::Position;
+use super::due::DueTime;
 use crate::task::{Record, Skill, State, TaskId};
 
 /// The properties of a record that the indexes and totals depend on. The default describes a missing record.
 #[derive(Clone, Copy, Default)]
 struct IndexKeys {
     size: usize,
-    stage: Option<Stage>,
+    position: Option<Position>,
     is_under_replicated: bool,
-    /// For a waiting task: when it may start.
-    start: Option<Start>,
+    /// For a waiting task: when its start delay ends.
+    delayed_until: Option<Instant>,
+    due_time: Option<DueTime>,
     /// For a waiting task: when it expires.
     expiry: Option<Instant>,
     worker: Option<NodeId>,
     end: Option<End>,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum Start {
-    Immediate,
-    DelayedUntil(Instant),
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -39,19 +35,19 @@ struct End {
 }
 
 impl IndexKeys {
-    fn of(record: &Record, retention_divisor: u32) -> Self {
+    fn of(record: &Record, postponed_until: Option<Instant>, retention_divisor: u32) -> Self {
         let size = record.size();
         let mut keys = Self {
             size,
-            stage: Some(Stage::of(record)),
+            position: Some(Position::of(record)),
+            due_time: DueTime::of(record, postponed_until),
             is_under_replicated: record.is_under_replicated(),
             ..Self::default()
         };
         match &record.state {
             State::Waiting => {
                 let delay = record.delay_left(record.submitted);
-                let delayed = Start::DelayedUntil(record.submitted + delay);
-                keys.start = Some(if delay.is_zero() { Start::Immediate } else { delayed });
+                keys.delayed_until = (!delay.is_zero()).then_some(record.submitted + delay);
                 keys.expiry = record.expiry;
             }
             State::Running(worker) => keys.worker = Some(worker.id),
@@ -64,7 +60,7 @@ impl IndexKeys {
     }
 
     fn is_unfinished(&self) -> bool {
-        self.stage.is_some() && self.end.is_none()
+        self.position.is_some() && self.end.is_none()
     }
 
     fn ended_bytes(&self) -> usize {
@@ -88,23 +84,24 @@ pub(super) fn replace_entry<T: Ord>(index: &mut BTreeSet<T>, old: Option<T>, new
 impl Store {
     /// Adds a record to the indexes and totals.
     pub(super) fn add_to_indexes(&mut self, id: TaskId, record: &Record) {
-        let keys = IndexKeys::of(record, self.retention_divisor);
+        let keys = IndexKeys::of(record, self.postponed_until(id), self.retention_divisor);
         self.update_indexes(id, &record.task.skill, &IndexKeys::default(), &keys);
     }
 
     /// Removes a record from the indexes and totals.
     pub(super) fn remove_from_indexes(&mut self, id: TaskId, record: &Record) {
-        let keys = IndexKeys::of(record, self.retention_divisor);
+        let keys = IndexKeys::of(record, self.postponed_until(id), self.retention_divisor);
         self.update_indexes(id, &record.task.skill, &keys, &IndexKeys::default());
     }
 
     /// Updates a record and its index entries, and marks it as unsaved. `update` must not change the task's skill.
     pub(super) fn change_indexed<R>(&mut self, id: TaskId, update: impl FnOnce(&mut Record) -> R) -> Option<R> {
         let divisor = self.retention_divisor;
+        let postponed_until = self.postponed_until(id);
         let record = self.get_mut_unindexed(id)?;
-        let old = IndexKeys::of(record, divisor);
+        let old = IndexKeys::of(record, postponed_until, divisor);
         let result = update(record);
-        let new = IndexKeys::of(record, divisor);
+        let new = IndexKeys::of(record, postponed_until, divisor);
         let skill = record.task.skill.clone();
         self.update_indexes(id, &skill, &old, &new);
         Some(result)
@@ -119,27 +116,13 @@ impl Store {
         self.ended_bytes = self.ended_bytes - old.ended_bytes() + new.ended_bytes();
         log.unfinished_count =
             log.unfinished_count - usize::from(old.is_unfinished()) + usize::from(new.is_unfinished());
-        if old.stage != new.stage {
-            log.by_skill.update(skill, number, old.stage, new.stage);
-        }
+        log.by_skill.update(skill, number, old.position, new.position);
+        log.by_skill.update_due_time(skill, old.due_time, new.due_time);
+        let delayed = |keys: &IndexKeys| keys.delayed_until.map(|at| (at, number));
+        replace_entry(&mut log.delayed, delayed(old), delayed(new));
         let under_replicated = |keys: &IndexKeys| keys.is_under_replicated.then_some(number);
         replace_entry(&mut log.under_replicated, under_replicated(old), under_replicated(new));
         replace_entry(&mut self.running, old.worker.map(|it| (it, id)), new.worker.map(|it| (it, id)));
-
-        if old.start != new.start {
-            if let Some(Start::DelayedUntil(at)) = old.start {
-                log.delayed.remove(&(at, number));
-            }
-            // A delayed task may have moved to `due` since it was added.
-            if old.start.is_some() {
-                log.due.remove(&number);
-            }
-            match new.start {
-                Some(Start::Immediate) => _ = log.due.insert(number),
-                Some(Start::DelayedUntil(at)) => _ = log.delayed.insert((at, number)),
-                None => {}
-            }
-        }
 
         // `take_expired` may have removed the entry, so it is inserted even if the expiry is unchanged.
         replace_entry(&mut self.expiries, old.expiry.map(|at| (at, id)), None);

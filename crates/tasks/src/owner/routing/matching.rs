@@ -14,6 +14,7 @@ use core::time::Duration;
 use gossip_core::{Instant, NodeId};
 use siphasher::sip::SipHasher13;
 
+use super::backlogs::{BacklogId, Backlogs};
 use super::needs::{FILTER, KEY, Needs};
 use super::tags::Tags;
 use crate::owner::Hold;
@@ -64,6 +65,7 @@ pub(crate) struct Routing {
     groups: BTreeMap<GroupId, Group>,
     /// The waiting tasks that have needs, with their queue positions.
     queued: BTreeMap<TaskId, (GroupId, SortKey, Matches)>,
+    pub(super) backlogs: Backlogs,
     /// The revisions of the workers and of the scores with which the groups were matched.
     matched: (u64, u64),
     /// Number of starts since an avoided worker had a trial, and the time of the last start.
@@ -119,24 +121,20 @@ impl Tasks {
             + self.owner.routing.queued.len()
     }
 
-    /// Returns the queued tasks for which all capable workers, if any, are hot. Queues and groups with available
-    /// workers are skipped as a whole.
-    pub(crate) fn tasks_without_worker(&self) -> impl Iterator<Item = TaskId> {
-        let are_all_hot =
-            |workers: &[NodeId], skill: &Skill| workers.iter().all(|worker| self.is_hot_for(*worker, skill));
-        let stalled_queues =
-            self.owner.queues.iter().filter(move |(skill, _)| are_all_hot(self.cluster.workers_with(skill), skill));
-        let without_needs = stalled_queues.flat_map(|(_, queue)| queue.tasks_without_audience());
+    /// Whether the backlogs agree with the queues and the records. It visits all queued tasks.
+    pub(crate) fn backlogs_agree(&self) -> bool {
+        let queues = self.owner.queues.iter();
+        let without_needs =
+            queues.flat_map(|(skill, it)| it.tasks_without_audience().map(|id| (id, (skill.clone(), None))));
+        let queued = self.owner.routing.queued.iter();
+        let with_needs = queued.map(|(id, (group_id, _, matches))| (*id, backlog_id(group_id, matches)));
 
-        // A task with a key can run on only one of its group's workers, so a single hot worker may stall it.
-        let affected_groups = self.owner.routing.groups.iter().filter(|((skill, _), group)| {
-            let workers = group.matches.first().map_or(&[][..], |(_, audience)| &audience.capable_workers);
-            workers.is_empty() || workers.iter().any(|worker| self.is_hot_for(*worker, skill))
-        });
-        let with_needs = affected_groups.flat_map(move |((skill, _), group)| {
-            group.tasks.iter().copied().filter(move |id| are_all_hot(&self.candidates(*id), skill))
-        });
-        without_needs.chain(with_needs)
+        let mut built = Backlogs::default();
+        for (id, backlog_id) in without_needs.chain(with_needs) {
+            let Some(record) = self.store.get(id).filter(|_| self.store.owns(id.origin)) else { return false };
+            built.insert(backlog_id, record.since);
+        }
+        built == self.owner.routing.backlogs
     }
 
     /// Adds a task to its queues. A draining member only queues tasks that a permit binds to it, and leaves the others
@@ -157,6 +155,7 @@ impl Tasks {
         let skill = record.task.skill.clone();
         let filter = record.extras.get(FILTER);
         if filter.is_none() && record.extras.get(KEY).is_none() {
+            self.owner.routing.backlogs.insert((skill.clone(), None), record.since);
             return self.push(id, skill, None);
         }
         let group_id: GroupId = (skill, filter.unwrap_or_default().into());
@@ -173,7 +172,7 @@ impl Tasks {
 
     /// Takes a task out of its queues.
     pub(crate) fn dequeue(&mut self, id: TaskId) {
-        self.owner.retries.remove(id);
+        self.cancel_retry(id);
         if let Some((group_id, _)) = self.dequeue_matches(id) {
             if self
                 .owner
@@ -184,8 +183,10 @@ impl Tasks {
             {
                 self.owner.routing.groups.remove(&group_id);
             }
-        } else if let Some((skill, sort_key)) = self.store.get(id).map(|it| (it.task.skill.clone(), sort_key(id, it))) {
-            self.remove_from_queue(sort_key, skill, None);
+        } else if let Some((skill, sort_key)) = self.store.get(id).map(|it| (it.task.skill.clone(), sort_key(id, it)))
+            && let Some(since) = self.remove_from_queue(sort_key, skill.clone(), None)
+        {
+            self.owner.routing.backlogs.remove((skill, None), since);
         }
     }
 
@@ -251,16 +252,22 @@ impl Tasks {
     }
 
     fn enqueue_matches(&mut self, id: TaskId, group_id: GroupId, sort_key: SortKey, matches: &Matches) {
-        let Some(matches) = self.store.get(id).map(|record| narrow(matches, record)) else { return };
+        let Some(record) = self.store.get(id) else { return };
+        let matches = narrow(matches, record);
+        self.owner.routing.backlogs.insert(backlog_id(&group_id, &matches), record.since);
         matches.iter().for_each(|(skill, audience)| self.push(id, skill.clone(), Some(audience.clone())));
         self.owner.routing.queued.insert(id, (group_id, sort_key, matches));
     }
 
     fn dequeue_matches(&mut self, id: TaskId) -> Option<(GroupId, SortKey)> {
         let (group_id, sort_key, matches) = self.owner.routing.queued.remove(&id)?;
-        matches
-            .iter()
-            .for_each(|(skill, audience)| self.remove_from_queue(sort_key, skill.clone(), Some(audience.clone())));
+        let mut since = None;
+        for (skill, audience) in matches.iter() {
+            since = self.remove_from_queue(sort_key, skill.clone(), Some(audience.clone())).or(since);
+        }
+        if let Some(since) = since {
+            self.owner.routing.backlogs.remove(backlog_id(&group_id, &matches), since);
+        }
         Some((group_id, sort_key))
     }
 
@@ -274,14 +281,21 @@ impl Tasks {
         self.owner.skills_needing_offers.insert(skill);
     }
 
-    fn remove_from_queue(&mut self, sort_key: SortKey, skill: Skill, audience: Option<Audience>) {
-        let Some(queue) = self.owner.queues.get_mut(&skill) else { return };
-        queue.remove(sort_key, audience);
+    /// Returns when the task began to wait, if it was in the queue.
+    fn remove_from_queue(&mut self, sort_key: SortKey, skill: Skill, audience: Option<Audience>) -> Option<Instant> {
+        let queue = self.owner.queues.get_mut(&skill)?;
+        let since = queue.remove(sort_key, audience);
         let (Reverse(priority), ..) = sort_key;
         if queue.is_empty() || priority > 0 {
             self.owner.skills_needing_offers.insert(skill);
         }
+        since
     }
+}
+
+fn backlog_id((skill, _): &GroupId, matches: &Matches) -> BacklogId {
+    let workers = matches.first().map(|(_, audience)| Arc::clone(&audience.capable_workers));
+    (skill.clone(), Some(workers.unwrap_or_default()))
 }
 
 /// The workers with the most skills.
