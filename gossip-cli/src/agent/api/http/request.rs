@@ -218,17 +218,23 @@ pub(crate) fn check_values(json: &[u8], max: usize) -> Result<(), ApiError> {
 /// Each value but the outermost one follows a comma or an opening bracket.
 fn count_values(json: &[u8]) -> usize {
     let mut count = 0;
-    let mut is_in_string = false;
-    let mut bytes = json.iter();
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'"' => is_in_string = !is_in_string,
-            b'\\' => _ = bytes.next(),
-            b',' | b'[' | b'{' if !is_in_string => count += 1,
-            _ => {}
-        }
+    let mut rest = json;
+    while let Some((byte, after)) = rest.split_first() {
+        count += usize::from(matches!(byte, b',' | b'[' | b'{'));
+        rest = if *byte == b'"' { after_string(after) } else { after };
     }
     count
+}
+
+/// Skips the content of a JSON string and its closing quote.
+fn after_string(mut content: &[u8]) -> &[u8] {
+    while let Some(at) = memchr::memchr2(b'"', b'\\', content) {
+        if content[at] == b'"' {
+            return &content[at + 1..];
+        }
+        content = content.get(at + 2..).unwrap_or_default();
+    }
+    &[]
 }
 
 /// Bytes given as text under `name`, or as hexadecimal digits under `NAME_hex`. Without both there are no bytes.
@@ -248,6 +254,20 @@ mod tests {
     #[test]
     fn values_are_counted_outside_of_strings() {
         assert_eq!(count_values(br#"{"a":[1,2],"b":"[,\",{\\","c":0}"#), 5);
+    }
+
+    #[test]
+    fn no_escape_hides_values_from_the_limit_or_adds_any() {
+        const PIECES: [&str; 6] =
+            [r"\\", r#"\""#, r"\u0022", r"\u005c", ",[{", "a run that is longer than one vector, "];
+        for number in 0..PIECES.len().pow(4) {
+            let text: String = (0..4).map(|place| PIECES[number / PIECES.len().pow(place) % PIECES.len()]).collect();
+            let json = format!(r#"["{text}",1,{{"{text}":2}},"{text}",3]"#);
+            serde_json::from_str::<serde_json::Value>(&json).unwrap();
+            assert!(check_values(json.as_bytes(), 6).is_ok(), "{json}");
+            assert!(check_values(json.as_bytes(), 5).is_err(), "{json}");
+            assert!((0..json.len()).all(|len| count_values(&json.as_bytes()[..len]) <= 6), "a prefix of {json}");
+        }
     }
 
     #[test]
