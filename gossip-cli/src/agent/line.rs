@@ -32,7 +32,7 @@ pub(super) fn message_line(from: String, message: &StoredMessage) -> Line {
     let (topic, topic_hex) = digits::split(message.topic());
     let (payload, payload_hex) = digits::split(message.payload());
     let version = message_id(message.id());
-    Event::Message(Message { from, version, topic, topic_hex, payload, payload_hex }).into()
+    Event::Message(Message { from, version, topic, topic_hex, payload, payload_hex, payload_len: None }).into()
 }
 
 /// A message's id as text, in the form of a write's version.

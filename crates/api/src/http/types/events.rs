@@ -21,6 +21,9 @@ parameters! {
         pub from: Option<String>,
         /// Only messages of this topic. Repeatable: any may match. Other kinds of events, such as `gap`, are not affected.
         pub topic: Vec<String>,
+        /// Send each payload of 64 KiB or more without encoding. Its line then has `payload_len` instead of the payload,
+        /// and is followed by exactly that many bytes.
+        pub raw: bool,
     }
 }
 
@@ -251,5 +254,8 @@ answers! {
         pub payload: Option<String>,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub payload_hex: Option<String>,
+        /// Number of bytes that follow this line, and are the payload. Only with `raw`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub payload_len: Option<usize>,
     }
 }

@@ -1,10 +1,12 @@
 //! Broadcast messages, direct messages and queries.
 
+use std::fmt;
 use std::num::NonZeroU64;
 
+use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-use crate::http::codec::whole;
+use crate::http::codec::{Invalid, Scalar, whole};
 
 parameters! {
     /// Read messages that members sent to this agent: one JSON object per line.
@@ -15,6 +17,35 @@ parameters! {
     pub struct ReadInbox {
         /// Stop after this number of messages.
         pub count: Option<NonZeroU64>,
+    }
+
+    /// Send the request's body to all members.
+    ///
+    /// The body is the payload, without any encoding. The parameters are the other fields of /v1/publish.
+    #[non_exhaustive]
+    pub struct PublishRaw {
+        /// At most 255 bytes.
+        pub topic: String,
+        pub class: Option<Class>,
+        /// Time in milliseconds after which the message is no longer delivered.
+        pub expires_ms: Option<u64>,
+        /// The message replaces older ones of this agent with the same topic and key that are still spreading.
+        pub key: Option<String>,
+        /// Deliver the message after earlier ordered messages of this agent, on every member.
+        pub ordered: bool,
+        /// Respond once this fraction of the other members has the whole message.
+        pub wait_coverage: Option<f64>,
+        /// Maximum time to wait, in milliseconds. Only with `wait_coverage`.
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// Send the request's body to one member, and respond once it is delivered.
+    ///
+    /// The body is the message, without any encoding. Otherwise it works like /v1/send.
+    #[non_exhaustive]
+    pub struct SendRaw {
+        /// Name or id of the member.
+        pub to: String,
     }
 }
 
@@ -165,6 +196,19 @@ pub enum Class {
     #[default]
     Normal,
     Bulk,
+}
+
+impl fmt::Display for Class {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(formatter)
+    }
+}
+
+impl Scalar for Class {
+    fn parse(name: &str, text: &str) -> Result<Self, Invalid> {
+        Self::deserialize(StrDeserializer::<ValueError>::new(text))
+            .map_err(|error| Invalid::new(format!("`{name}` is invalid: {error}")))
+    }
 }
 
 variants! {

@@ -205,6 +205,11 @@ fn stall_error() -> ApiError {
         .with_status(StatusCode::SERVICE_UNAVAILABLE)
 }
 
+/// Shrinks a body's buffer to its length. A chunked body has a larger one, which no memory limit would account for.
+pub(crate) fn without_spare_capacity(body: Bytes) -> Bytes {
+    Vec::from(body).into_boxed_slice().into()
+}
+
 /// Refuses JSON with more than `max` values, before it is decoded.
 pub(crate) fn check_values(json: &[u8], max: usize) -> Result<(), ApiError> {
     if json.len() <= max || count_values(json) <= max {

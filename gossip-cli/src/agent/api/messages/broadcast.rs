@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use gossip_api::current::{self as api, Cancelled, Coverage, Publish, PublishMany, Published, PublishedMany};
+use gossip_api::current::{
+    self as api, Cancelled, Coverage, Publish, PublishMany, PublishRaw, Published, PublishedMany,
+};
 use gossip_core::broadcast::{BroadcastError, Class, MessageId, SendOptions};
 use gossip_core::reserved;
 use gossip_mesh::Bytes;
@@ -114,10 +116,32 @@ pub(crate) async fn publish(
     reservation: Option<Reservation>,
 ) -> Result<Published, ApiError> {
     let payload = bytes("payload", publish.payload.take(), publish.payload_hex.take())?;
+    publish_bytes(state, publish, payload.into(), reservation).await
+}
+
+pub(crate) async fn publish_raw(
+    state: &State,
+    request: PublishRaw,
+    payload: Bytes,
+    reservation: Option<Reservation>,
+) -> Result<Published, ApiError> {
+    let PublishRaw { topic, class, expires_ms, key, ordered, wait_coverage, timeout_ms, .. } = request;
+    let class = class.unwrap_or_default();
+    let publish = Publish { topic, class, expires_ms, key, ordered, wait_coverage, timeout_ms, ..Publish::default() };
+    publish_bytes(state, publish, payload, reservation).await
+}
+
+/// Publishes `payload` with the topic and the options of `publish`.
+async fn publish_bytes(
+    state: &State,
+    publish: Publish,
+    payload: Bytes,
+    reservation: Option<Reservation>,
+) -> Result<Published, ApiError> {
     let topic = topic(&publish.topic)?;
     let (options, wait) = (options(publish.class, publish.expires_ms, publish.ordered)?, wait(&publish)?);
     let options = publish.key.as_ref().map_or(options, |key| options.key(key.as_bytes()));
-    let id = publish_one(state, options, topic, payload.into()).await.map_err(|error| refusal(state, error))?;
+    let id = publish_one(state, options, topic, payload).await.map_err(|error| refusal(state, error))?;
     // The node now accounts for the payload, so other uploads need not wait for its coverage.
     drop(reservation);
     let mut answer = Published { topic: publish.topic, version: message_id(id), coverage: None };

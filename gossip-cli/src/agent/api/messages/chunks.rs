@@ -1,6 +1,6 @@
 //! Queues and serialises events for a streaming client. For throughput, messages are written without an intermediate
 //! JSON tree, and large payloads that need no escaping are not copied. Other large payloads are encoded
-//! chunk by chunk, as the client reads.
+//! chunk by chunk, as the client reads, unless it has asked for raw payloads.
 
 use std::collections::VecDeque;
 
@@ -23,6 +23,8 @@ const LINE_BYTE_WEIGHT: usize = 256;
 const CHUNK: usize = 64 << 10;
 /// Maximum number of bytes that are scanned for one chunk of a payload that needs no escaping.
 const MAX_PLAIN_CHUNK: usize = 1 << 20;
+/// Length of the chunks of a raw payload. A client's buffer for one should fit in its CPU cache.
+const RAW_CHUNK: usize = 256 << 10;
 
 #[derive(Default)]
 pub(super) struct Chunks {
@@ -31,6 +33,8 @@ pub(super) struct Chunks {
     weight: usize,
     /// The message that the next chunks continue.
     begun: Option<LongMessage>,
+    /// Whether a long payload follows its line, instead of being encoded in it.
+    is_raw: bool,
 }
 
 enum Queued {
@@ -49,10 +53,17 @@ impl Queued {
     }
 }
 
+#[derive(Clone, Copy, Debug)]
+enum Encoding {
+    Text,
+    Hex,
+    Raw,
+}
+
 /// The unsent part of a long payload, and the rest of its line.
 struct LongMessage {
     payload: Bytes,
-    is_text: bool,
+    encoding: Encoding,
     rest: Vec<u8>,
 }
 
@@ -60,23 +71,29 @@ impl LongMessage {
     /// Encodes the next chunk of the payload, which must not be empty.
     fn next_chunk(&mut self) -> Bytes {
         let mut text = Vec::new();
-        if self.is_text {
-            let plain = plain_len(&self.payload[..self.payload.len().min(MAX_PLAIN_CHUNK)]);
-            if plain >= CHUNK.min(self.payload.len()) {
-                let is_boundary = |end: &usize| self.payload.get(*end).is_none_or(|byte| byte & 0xc0 != 0x80);
-                let end = (0..=plain).rev().find(is_boundary).unwrap_or(plain);
-                return self.payload.split_to(end);
+        match self.encoding {
+            Encoding::Text => {
+                let plain = plain_len(&self.payload[..self.payload.len().min(MAX_PLAIN_CHUNK)]);
+                if plain >= CHUNK.min(self.payload.len()) {
+                    let is_boundary = |end: &usize| self.payload.get(*end).is_none_or(|byte| byte & 0xc0 != 0x80);
+                    let end = (0..=plain).rev().find(is_boundary).unwrap_or(plain);
+                    return self.payload.split_to(end);
+                }
+                let len = prefix(&self.payload, CHUNK / 2).len();
+                escape(&self.payload.split_to(len), &mut text);
             }
-            let len = prefix(&self.payload, CHUNK / 2).len();
-            escape(&self.payload.split_to(len), &mut text);
-        } else {
-            digits::append(&self.payload.split_to(self.payload.len().min(CHUNK / 2)), &mut text);
+            Encoding::Hex => digits::append(&self.payload.split_to(self.payload.len().min(CHUNK / 2)), &mut text),
+            Encoding::Raw => return self.payload.split_to(self.payload.len().min(RAW_CHUNK)),
         }
         text.into()
     }
 }
 
 impl Chunks {
+    pub(super) fn new(is_raw: bool) -> Self {
+        Self { is_raw, ..Self::default() }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.items.is_empty() && self.begun.is_none()
     }
@@ -109,7 +126,9 @@ impl Chunks {
             return sent.rest.into();
         }
         if let Some(begun) = &mut self.begun {
-            return begun.next_chunk();
+            let chunk = begun.next_chunk();
+            self.begun.take_if(|begun| begun.payload.is_empty() && begun.rest.is_empty());
+            return chunk;
         }
         let mut text = Vec::with_capacity(self.weight.min(CHUNK + CHUNK / 4));
         while text.len() < CHUNK
@@ -148,13 +167,8 @@ impl Chunks {
             template.prepare(from, message);
             text.extend_from_slice(&template.before_payload);
             let payload = message.payload();
-            let sequence = message.id().sequence;
             if payload.len() >= CHUNK {
-                let is_text = str::from_utf8(payload).is_ok();
-                text.extend_from_slice(if is_text { br#"","payload":""# } else { br#"","payload_hex":""# });
-                let mut rest = Vec::new();
-                template.write_rest(sequence, &mut rest);
-                self.begun = Some(LongMessage { payload: message.payload_bytes(), is_text, rest });
+                self.begun = Some(template.begin_long(message, self.is_raw, text));
                 return count;
             }
             if plain_len(payload) < payload.len() || !payload.is_ascii() && str::from_utf8(payload).is_err() {
@@ -163,7 +177,7 @@ impl Chunks {
                 text.extend_from_slice(br#"","payload":""#);
                 text.extend_from_slice(payload);
             }
-            template.write_rest(sequence, text);
+            template.write_rest(message.id().sequence, text);
             if text.len() >= CHUNK {
                 return count;
             }
@@ -204,11 +218,35 @@ impl<'a> Template<'a> {
         self.before_sequence = text;
     }
 
-    /// Writes all that follows the payload.
-    fn write_rest(&self, sequence: u64, text: &mut Vec<u8>) {
+    /// Writes the fields that follow the payload, without the last quote.
+    fn write_fields(&self, sequence: u64, text: &mut Vec<u8>) {
         text.extend_from_slice(&self.before_sequence);
         write_number(sequence, text);
+    }
+
+    /// Writes all that follows the payload.
+    fn write_rest(&self, sequence: u64, text: &mut Vec<u8>) {
+        self.write_fields(sequence, text);
         text.extend_from_slice(b"\"}\n");
+    }
+
+    /// Continues the line of a long message up to its payload.
+    fn begin_long(&self, message: &StoredMessage, is_raw: bool, text: &mut Vec<u8>) -> LongMessage {
+        let payload = message.payload_bytes();
+        let sequence = message.id().sequence;
+        if is_raw {
+            self.write_fields(sequence, text);
+            text.extend_from_slice(br#"","payload_len":"#);
+            write_number(payload.len() as u64, text);
+            text.extend_from_slice(b"}\n");
+            return LongMessage { payload, encoding: Encoding::Raw, rest: Vec::new() };
+        }
+
+        let is_text = str::from_utf8(&payload).is_ok();
+        text.extend_from_slice(if is_text { br#"","payload":""# } else { br#"","payload_hex":""# });
+        let mut rest = Vec::new();
+        self.write_rest(sequence, &mut rest);
+        LongMessage { payload, encoding: if is_text { Encoding::Text } else { Encoding::Hex }, rest }
     }
 }
 
@@ -279,8 +317,9 @@ mod tests {
     fn a_long_payload_is_encoded_in_bounded_chunks_that_keep_characters_whole() {
         let text = ["€".repeat(MAX_PLAIN_CHUNK / 2), "\0€".repeat(CHUNK), "x".repeat(CHUNK + 1)].concat();
         let quoted = serde_json::to_string(&text).unwrap();
-        for (is_text, expected) in [(true, &quoted[1..quoted.len() - 1]), (false, &digits::write(text.as_bytes()))] {
-            let mut message = LongMessage { payload: text.clone().into(), is_text, rest: Vec::new() };
+        let hex = digits::write(text.as_bytes());
+        for (encoding, expected) in [(Encoding::Text, &quoted[1..quoted.len() - 1]), (Encoding::Hex, &hex)] {
+            let mut message = LongMessage { payload: text.clone().into(), encoding, rest: Vec::new() };
             let original = message.payload.clone();
             let mut encoded = String::new();
             while !message.payload.is_empty() {
@@ -288,7 +327,7 @@ mod tests {
                 assert!(chunk.len() <= 3 * CHUNK || original.as_ptr_range().contains(&chunk.as_ptr()));
                 encoded += str::from_utf8(&chunk).unwrap();
             }
-            assert!(encoded == expected, "is_text: {is_text}");
+            assert!(encoded == expected, "{encoding:?}");
         }
     }
 

@@ -33,12 +33,15 @@ pub(crate) async fn send(
     state: &State,
     SendMessage { to, data, data_hex }: SendMessage,
 ) -> Result<Delivered, ApiError> {
-    if member_named(state, &to).is_err() {
+    send_bytes(state, &to, &bytes("data", data, data_hex)?).await
+}
+
+pub(crate) async fn send_bytes(state: &State, to: &str, data: &[u8]) -> Result<Delivered, ApiError> {
+    if member_named(state, to).is_err() {
         gate::await_members(state).await?;
     }
-    let (name, id) = member_named(state, &to)?;
-    let data = bytes("data", data, data_hex)?;
-    let sending = state.handle.send_to(id, inbox::PORT, &data).map_err(|failure| undelivered(&name, failure))?;
+    let (name, id) = member_named(state, to)?;
+    let sending = state.handle.send_to(id, inbox::PORT, data).map_err(|failure| undelivered(&name, failure))?;
     sending.await.map_err(|failure| unacknowledged(&name, failure))?;
     Ok(Delivered { to: name, id: id.to_string(), delivered: true })
 }
