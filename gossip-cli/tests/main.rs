@@ -68,6 +68,7 @@ mod procedures;
 #[cfg(target_os = "linux")]
 mod processes;
 mod queries;
+mod raw_payloads;
 mod reachability;
 mod recipes;
 mod reload;

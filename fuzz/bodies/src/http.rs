@@ -3,7 +3,7 @@
 use gossip_api::current::{self as api, Request};
 
 /// The check of each request, in the order of [`api::ROUTES`].
-const CHECKS: [fn(&[u8]); 85] = [
+const CHECKS: [fn(&[u8]); 87] = [
     check::<api::GetPage>,
     check::<api::GetInfo>,
     check::<api::GetStatus>,
@@ -89,6 +89,8 @@ const CHECKS: [fn(&[u8]); 85] = [
     check::<api::GetAccess>,
     check::<api::ChangeAccess>,
     check::<api::GetKeyInvite>,
+    check::<api::PublishRaw>,
+    check::<api::SendRaw>,
 ];
 
 /// Takes the first byte as the number of a route, and the others as its query and as its body. No agent runs.

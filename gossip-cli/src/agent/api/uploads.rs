@@ -35,7 +35,7 @@ impl Kind {
         match operation {
             Operation::SubmitTask | Operation::SubmitTasks => Self::Inputs,
             Operation::EndTask | Operation::EndTasks | Operation::AddPart => Self::Results,
-            Operation::Publish | Operation::PublishMany => Self::Messages,
+            Operation::Publish | Operation::PublishRaw | Operation::PublishMany => Self::Messages,
             _ => Self::Other,
         }
     }
