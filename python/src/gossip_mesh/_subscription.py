@@ -47,10 +47,11 @@ async def follow_messages(client: Client, topic: str | None) -> AsyncGenerator[J
     """Yields each message once, and None whenever a stream has begun. Later streams replay from the first one's start."""
     cursor: str | None = None
     received = Received()
+    selection = {"kind": ["message", "gap"], "topic": topic, "raw": True}
     while True:
         is_replay = cursor is not None
         with contextlib.suppress(Interrupted):
-            async with client.stream(_EVENTS, kind=["message", "gap"], topic=topic, **{"from": cursor}) as lines:
+            async with client.stream(_EVENTS, **selection, **{"from": cursor}) as lines:
                 async for line in lines:
                     if line["event"] == "start":
                         cursor = cursor or line["cursor"]
