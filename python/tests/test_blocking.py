@@ -1,6 +1,7 @@
 """The blocking form."""
 
 import asyncio
+import functools
 import importlib.util
 import os
 import signal
@@ -9,13 +10,21 @@ import time
 import unittest
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from random import Random
 from unittest import mock
 
 import gossip_mesh
-from gossip_mesh import Change, LockLost
+from gossip_mesh import AgentUnreachable, Change, InvalidInput, LockLost, Unconfirmed
+from gossip_mesh._direct import Direct
 from gossip_mesh.blocking import Mesh
 
-from .support import LOOPBACK, PATIENCE, Case, agent_pid, eventually, soon
+from .disturbances import interrupt
+from .support import LOOPBACK, PATIENCE, Case, agent_pid, eventually, pause_agent, soon
+
+
+def has_lost_agent(mesh: Mesh, pid: int) -> bool:
+    process = mesh._inner._agent._process if mesh._inner._agent else None
+    return not process or process.pid != pid
 
 
 class BlockingTest(unittest.TestCase):
@@ -45,6 +54,69 @@ class BlockingTest(unittest.TestCase):
         with self.mesh.subscribe("t") as messages:
             self.mesh.publish_many("t", (threading.get_ident() for _ in range(1)))
             self.assertEqual(messages.get(PATIENCE).value, threading.get_ident())
+
+    def test_simple_calls_stay_in_the_calling_thread(self) -> None:
+        mesh = self.mesh
+        with mock.patch("gossip_mesh._inline.wait", side_effect=AssertionError):
+            mesh.set("k", b"\xff")
+            mesh.publish("t", bytes(2000))
+            mesh.send("a", 1)
+            with self.assertRaises(InvalidInput):
+                mesh.publish("@gossip/t", 1)
+            results = [mesh.get("k"), mesh.increment("n", 2), mesh.delete("k"), mesh.delete("k"), mesh.get("k")]
+        self.assertEqual(results, [b"\xff", 2, True, False, None])
+        mesh.set("large", "x" * 60_000)
+        self.assertEqual(mesh.get("large"), "x" * 60_000)
+
+    def test_simple_calls_wait_for_a_restarting_agent(self) -> None:
+        self.mesh.get("n")
+        pid = agent_pid(self.mesh._inner)
+        os.kill(pid, signal.SIGKILL)
+        asyncio.run(eventually(lambda: asyncio.sleep(0, has_lost_agent(self.mesh, pid))))
+        self.assertEqual(self.mesh.increment("n"), 1)
+
+    def increment_slowly(self, resume: signal.Signals) -> int:
+        """Pauses the agent for longer than the shortcut's timeout, and then sends it a signal."""
+        self.mesh.get("n")
+        pid = agent_pid(self.mesh._inner)
+        connection = self.mesh._session._direct._connection
+        assert connection
+
+        def receive(size: int) -> bytes:
+            try:
+                return connection.recv(size)
+            except BlockingIOError:
+                os.kill(pid, resume)
+                raise
+
+        pause_agent(self.mesh._inner)
+        with (
+            mock.patch.object(Direct, "_connect", return_value=mock.Mock(wraps=connection, recv=receive)),
+            mock.patch("gossip_mesh._inline.wait", side_effect=AssertionError("the request was repeated")),
+        ):
+            return self.mesh.increment("n")
+
+    def test_a_slow_write_takes_effect_once(self) -> None:
+        self.assertEqual([self.increment_slowly(signal.SIGCONT), self.mesh.get("n")], [1, 1])
+
+    def test_a_write_whose_connection_breaks_is_not_repeated(self) -> None:
+        with self.assertRaises(Unconfirmed):
+            self.increment_slowly(signal.SIGKILL)
+        self.assertIsNone(self.mesh.get("n"))
+
+    def test_an_interrupted_call_leaves_no_response_for_the_next(self) -> None:
+        self.mesh.update({"a": "a", "b": "b"})
+        random = Random(1)
+        for _ in range(50):
+            with Mesh.connect(self.mesh.address) as other:
+                self.assertIn(interrupt(random, functools.partial(other.get, "a"), []), ([], ["a"]))
+                self.assertEqual(other.get("b"), "b")
+
+    def test_simple_calls_fail_after_the_mesh_is_closed(self) -> None:
+        with Mesh.connect(self.mesh.address) as other:
+            other.get("k")
+        with self.assertRaisesRegex(AgentUnreachable, "closed"):
+            other.get("k")
 
     def test_a_run_that_outlasts_the_shortcut_starts_once(self) -> None:
         runs: list[str] = []

@@ -6,7 +6,7 @@ import struct
 import threading
 import time
 
-from ._http import MAX_IDLE_SECONDS, Client
+from ._http import MAX_IDLE_SECONDS, Client, lost_connection, may_pass, refusal
 from ._loops import has_green_threads
 from ._values import Json
 
@@ -18,7 +18,7 @@ _WAIT_MICROSECONDS = 50_000
 
 
 class Direct:
-    """One blocking connection to the agent's socket. It handles no fault: its caller then takes the usual way."""
+    """One blocking connection to the agent's socket. It never retries: its caller then takes the usual way."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
@@ -29,6 +29,37 @@ class Direct:
 
     def exchange(self, request: bytes) -> list[Json] | None:
         """Returns the lines of a successful answer, as far as they come in time. None means that nothing was sent."""
+        answer = self._round_trip(request, is_brief=True)
+        return None if answer is None else _lines(answer)
+
+    def call(self, route: str, payload: bytes | None, fields: Json) -> Json | None:
+        """Like `Client.call`, but returns None if the request has had no effect and should take the usual way."""
+        self._client.check_open()
+        if payload and len(payload) > MAX_BYTES:
+            return None
+        request = self._client.encode(route, fields, payload)
+        answer = self._round_trip(request, is_brief=False) if len(request) <= MAX_BYTES else None
+        if answer is None:
+            return None
+        if not _is_complete(answer):
+            if route.startswith("GET"):
+                return None
+            raise lost_connection(route)
+
+        head, body = _split(answer)
+        if (status := int(head[9:12])) == 200:
+            response: Json = json.loads(body)
+            return response
+        error = refusal(status, head, body)
+        if may_pass(error):
+            return None
+        raise error
+
+    def _round_trip(self, request: bytes, *, is_brief: bool) -> bytes | None:
+        """Returns the answer as far as it has arrived, or None if nothing was sent.
+
+        A brief one ends early if the answer is slow or long. Any other lasts while the connection and the mesh are open.
+        """
         if not self._is_usable or not self._turn.acquire(blocking=False):
             return None
         answer = b""
@@ -38,20 +69,30 @@ class Direct:
             connection = self._connect()
             connection.sendall(request)
             is_sent = True
-            while not is_complete and len(answer) < _MAX_ANSWER and (more := connection.recv(1 << 16)):
+            while not is_complete and not (is_brief and len(answer) >= _MAX_ANSWER):
+                try:
+                    more = connection.recv(1 << 16)
+                except BlockingIOError:
+                    if is_brief or self._client.is_closed:
+                        break
+                    continue
+                if not more:
+                    break
                 answer += more
                 is_complete = _is_complete(answer)
         except (OSError, ValueError):
             pass
         finally:
             self._idle_since = time.monotonic()
-            if not is_complete or self._client.is_closed:
+            # After an error, the agent may close the connection without reading another request.
+            may_reuse = is_complete and answer.startswith((b"HTTP/1.1 200", b"HTTP/1.1 404"))
+            if not may_reuse or self._client.is_closed:
                 self._disconnect()
             self._turn.release()
-        return _lines(answer) if is_sent else None
+        return answer if is_sent else None
 
     def close(self) -> None:
-        """A thread in `exchange` closes the connection itself."""
+        """A thread that is using the connection closes it itself."""
         if self._turn.acquire(blocking=False):
             self._disconnect()
             self._turn.release()
@@ -81,13 +122,18 @@ def _is_complete(answer: bytes) -> bool:
     return body.endswith(b"\r\n0\r\n\r\n")
 
 
+def _split(answer: bytes) -> tuple[bytes, bytes]:
+    """Returns the head of an answer in lower case, and its body without the sizes of chunks."""
+    head, _, body = answer.partition(b"\r\n\r\n")
+    # Chunk sizes and chunk data alternate. The agent's JSON contains no carriage returns.
+    return head.lower(), b"".join(body.split(b"\r\n")[1::2]) if b"chunked" in head else body
+
+
 def _lines(answer: bytes) -> list[Json]:
     """Reads the whole lines of an answer that may be cut off."""
-    head, _, body = answer.partition(b"\r\n\r\n")
-    if not head.startswith(b"HTTP/1.1 200"):
+    head, body = _split(answer)
+    if not head.startswith(b"http/1.1 200"):
         return []
     if b"chunked" not in head:
         return [json.loads(body)] if _is_complete(answer) else []
-    # Chunk sizes and chunk data alternate. The agent's JSON contains no carriage returns.
-    lines = b"".join(body.split(b"\r\n")[1::2]).split(b"\n")[:-1]
-    return [json.loads(line) for line in lines if line]
+    return [json.loads(line) for line in body.split(b"\n")[:-1] if line]
