@@ -2,6 +2,7 @@
 
 import asyncio
 import pickle
+from unittest import mock
 
 from gossip_mesh import Change, Error, InvalidInput, Message, NotFound
 
@@ -66,6 +67,17 @@ class DataTest(Case):
                 await a.increment("requests", expires=ttl)
         self.assertEqual(await a.increment("requests", expires="never"), 2)
         self.assertEqual(await a.increment("requests"), 3)
+
+    async def test_deleting_a_prefix_spans_pages_and_spares_other_keys(self) -> None:
+        a = await self.member("a")
+        await a.update({f"old/{number}": number for number in range(5)} | {"older": 1})
+        await a.set("old/own", 1, own=True)
+        with self.assertRaises(InvalidInput):
+            await a.delete_prefix("")
+        with mock.patch("gossip_mesh._keys._DELETIONS_PER_CALL", 2):
+            self.assertEqual([await a.delete_prefix("old/"), await a.delete_prefix("old/")], [5, 0])
+        self.assertEqual(await a.delete_prefix("old/", own=True), 1)
+        self.assertEqual(await a.items(), {"older": 1})
 
     async def test_an_update_with_an_unwritable_key_writes_nothing(self) -> None:
         a, _b = await self.pair()

@@ -13,6 +13,7 @@ from .errors import Incomplete, InvalidInput, NotFound
 
 # The pause before a watch asks an agent that has not joined for its keys again.
 _RETRY_SECONDS = 0.25
+_DELETIONS_PER_CALL = 16_384
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +103,21 @@ class Keys(Session):
         except NotFound:
             return False
         return True
+
+    async def delete_prefix(self, prefix: str, *, own: bool = False) -> int:
+        """Deletes all keys with a prefix, which must not be empty. Returns their number.
+
+        It is not atomic, but safe to repeat after an error. Raises `Incomplete` if the member has not joined yet.
+        """
+        deleted = 0
+        after: str | None = None
+        while True:
+            page = await self.api.call(
+                "DELETE /v1/keys", prefix=prefix, own=own, limit=_DELETIONS_PER_CALL, after=after
+            )
+            deleted += int(page["deleted"])
+            if (after := page.get("next")) is None:
+                return deleted
 
     async def items(self, prefix: str = "", kind: Kind = None, *, local: bool = False) -> dict[str, Any]:
         """Reads all keys with a prefix. If no prefix is given, members' own keys are excluded.
