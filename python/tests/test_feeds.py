@@ -11,7 +11,7 @@ from random import Random
 from unittest import mock
 
 from gossip_mesh import Mesh, _feed, _threadsafe, blocking
-from gossip_mesh._http import Connection
+from gossip_mesh._connection import Connection
 from gossip_mesh._lines import LineParser
 
 from .disturbances import interrupt

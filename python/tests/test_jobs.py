@@ -8,7 +8,7 @@ import unittest
 from unittest import mock
 
 from gossip_mesh import Busy, Conflict, Error, Fail, NotFound, Retry, TaskFailed, WaitTimeout, call, current_task
-from gossip_mesh._http import Connection
+from gossip_mesh._connection import Connection
 from gossip_mesh.errors import from_agent
 
 from .support import HAS_PROC, LONG, PATIENCE, Case, agent_pid, eventually, soon

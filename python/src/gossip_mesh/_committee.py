@@ -9,7 +9,8 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ._http import Interrupted, log
+from ._connection import Interrupted
+from ._http import log
 from ._messages import tag_list
 from ._session import Session
 from ._system import IS_WINDOWS

@@ -6,7 +6,8 @@ import struct
 import threading
 import time
 
-from ._http import MAX_IDLE_SECONDS, Client, lost_connection, may_pass, refusal
+from ._connection import lost_connection, refusal
+from ._http import MAX_IDLE_SECONDS, Client, may_pass
 from ._loops import has_green_threads
 from ._values import Json
 

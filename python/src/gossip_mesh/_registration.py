@@ -6,7 +6,8 @@ import copy
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from dataclasses import dataclass
 
-from ._http import Client, Interrupted, log, may_pass
+from ._connection import Interrupted
+from ._http import Client, log, may_pass
 from ._values import Json
 from .errors import Error
 

@@ -4,7 +4,8 @@ import contextlib
 from collections import deque
 from collections.abc import AsyncGenerator
 
-from ._http import Client, Interrupted, log
+from ._connection import Interrupted
+from ._http import Client, log
 from ._values import Json
 
 _EVENTS = "GET /v1/events"
