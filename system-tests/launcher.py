@@ -96,10 +96,7 @@ class Process:
 
     def processor_seconds(self) -> float:
         """Returns the user and system CPU time of all its threads so far."""
-        clock = ctypes.c_int()
-        if ctypes.CDLL(None).clock_getcpuclockid(self.pid, ctypes.byref(clock)):
-            raise ProcessLookupError(f"{self.command} has ended")
-        return time.clock_gettime(clock.value)
+        return processor_seconds(self.pid)
 
     def send(self, number: signal.Signals) -> None:
         """Sends a signal, unless the process has ended."""
@@ -177,6 +174,14 @@ def run(*command: str, text: str = "", variables: Mapping[str, str] | None = Non
     """Runs a program with `text` as its input, and returns its output. Raises CalledProcessError if it fails."""
     environment = _environment(variables)
     return subprocess.run(command, env=environment, input=text, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def processor_seconds(pid: int) -> float:
+    """Returns the user and system CPU time of a running process."""
+    clock = ctypes.c_int()
+    if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise ProcessLookupError(f"process {pid} has ended")
+    return time.clock_gettime(clock.value)
 
 
 def wait_until(what: str, holds: Callable[[], object], timeout: float = 30, interval: float = 0.02) -> None:
