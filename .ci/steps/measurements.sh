@@ -92,10 +92,11 @@ compare_counts() {
     run_comparison compare.counts "${GOSSIP_BIN:-$gossip}" "${TURNS_BIN:-$target/release/turns}" --rows "$rows"
 }
 
-# The limits are in benches/compare/scaling.py. SCALING='publish|idle' chooses rows. GOSSIP_BIN names a built binary.
-compare_scaling() {
+# The limits are in benches/compare/breadth. BREADTH='MCP|set' chooses rows. GOSSIP_BIN names a built binary.
+compare_breadth() {
+    need redis-server "Debian has it in redis-server"
     [ -n "${GOSSIP_BIN:-}" ] || build_binary
-    run_comparison compare.scaling "${GOSSIP_BIN:-$gossip}" --rows "${SCALING:-.}"
+    run_comparison compare.breadth "${GOSSIP_BIN:-$gossip}" --rows "${BREADTH:-.}"
 }
 
 # Lints the programs that run other gossip libraries. The long form also runs the comparison.
