@@ -84,6 +84,7 @@ REASONS = {
         livez readyz status info config report committee keyring invite keyInvite access changeAccess join leave
         force_leave drain drainForGood reload setCommittee contribute withdraw cancel acknowledgeMessages deleteKey
         deleteAgreed vote cancelTask retryTask rateTask acceptTask reportProgress setSlots updatePool standBy setKey
+        deleteKeys
     """,
     "its response is a fixed document": "page openapi",
     "its response depends only on the number of members": """

@@ -3,7 +3,7 @@
 use gossip_api::current::{self as api, Request};
 
 /// The check of each request, in the order of [`api::ROUTES`].
-const CHECKS: [fn(&[u8]); 87] = [
+const CHECKS: [fn(&[u8]); 88] = [
     check::<api::GetPage>,
     check::<api::GetInfo>,
     check::<api::GetStatus>,
@@ -91,6 +91,7 @@ const CHECKS: [fn(&[u8]); 87] = [
     check::<api::GetKeyInvite>,
     check::<api::PublishRaw>,
     check::<api::SendRaw>,
+    check::<api::DeleteKeys>,
 ];
 
 /// Takes the first byte as the number of a route, and the others as its query and as its body. No agent runs.
