@@ -69,6 +69,7 @@ ROWS = [
     Row("publish", "large", uploads.of(uploads.message, 200, 503), {MESSAGES: 1, **_UPLOADS}),
     Row("publish", "medium", uploads.of(uploads.medium_message, 200, 503), {MESSAGES: 1, **_UPLOADS}),
     Row("publish", "chunked", uploads.of(uploads.chunked_message, 200, 503), {MESSAGES: 1, **_UPLOADS}),
+    Row("publishRaw", "", uploads.of(uploads.raw_message, 200, 503), {MESSAGES: 1, **_UPLOADS}),
     Row("publishMany", "", uploads.of(uploads.messages, 200, 503), {MESSAGES: 1, **_UPLOADS}),
     Row("importKeys", "", uploads.of(uploads.keys, 200), {KEYS: 38, **_UPLOADS}),
 ]
@@ -92,7 +93,7 @@ REASONS = {
     """,
     "it renders its list as `locks` does, and would need thousands of members": "members",
     "it holds one value of at most 64 KiB, as `getKey` does": """
-        changeKey getAgreed setAgreed propose send answerQuestion serveQuery
+        changeKey getAgreed setAgreed propose send sendRaw answerQuestion serveQuery
     """,
     "it holds one answer of each member at most": "query",
     "it serves one client at a time": "inbox reserveMessages saveSnapshot restoreSnapshot diff showDiff",

@@ -44,6 +44,10 @@ def chunked_message(rig: Rig) -> Request:
     return replace(message(rig), is_chunked=True)
 
 
+def raw_message(rig: Rig) -> Request:
+    return Request("POST", "/v1/publish/raw?topic=t", b"\xff" * rig.size(32 * MIB - KIB))
+
+
 def messages(rig: Rig) -> Request:
     return post("/v1/messages", topic="t", payloads=["x" * rig.size(26 * MIB)] * 3, timeout_ms=100)
 
