@@ -91,8 +91,8 @@ function drawChart({ title, unit, series }) {
   return make(
     "figure",
     "",
-    make("figcaption", "", caption, ...values),
-    make("span", "peak", known.length ? `peak ${short(most)}${unit}` : "measuring …"),
+    make("figcaption", "", caption, make("span", "peak", known.length ? `peak ${short(most)}${unit}` : "measuring …")),
+    make("p", "values", ...values),
     draw("svg", { viewBox: "0 0 300 60", preserveAspectRatio: "none", "aria-hidden": "true" }, ...lines),
   );
 }
