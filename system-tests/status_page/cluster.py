@@ -9,6 +9,8 @@ from launcher import Agent, Process, free_ports, wait_until
 TIMEOUT = 60
 # A busy machine must not get a member declared down, unless a test waits for that.
 PATIENT = 'membership.suspicion.patience = "60s"'
+# Rare probes make hundreds of agents cheap.
+QUIET = f'{PATIENT}\nmembership.probe_interval = "10s"'
 
 
 class Cluster:
@@ -45,8 +47,18 @@ class Cluster:
             self._wait_for_all(member)
         return agent
 
+    def start_crowd(self, count: int) -> None:
+        """Starts agents without HTTP ports, which join the first one. It does not wait until they have."""
+        config = self._folder / "crowd.toml"
+        config.write_text(QUIET)
+        contact = next(iter(self.agents.values())).ready["addr"]
+        options = ["--bind=127.0.0.1:0", f"--join={contact}", f"--config={config}"]
+        for name in (f"node-{number}" for number in range(count)):
+            self._options[name] = [*options, f"--socket={self._folder / name}.sock"]
+            self.restart(name)
+
     def restart(self, name: str) -> Agent:
-        """Starts an agent that has stopped, with the same addresses."""
+        """Starts an agent that is not running, with the options that it had before."""
         variables = {"GOSSIP_INSECURE": "0", "XDG_STATE_HOME": str(self._folder)}
         agent = self.agents[name] = Agent(self._binary, name, *self._options[name], variables=variables)
         self._cleanup.callback(agent.kill)

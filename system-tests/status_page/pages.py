@@ -16,6 +16,19 @@ def visit(page: Page, url: str) -> None:
     expect(rows(page, "members").first).to_be_visible()
 
 
+def answer_sign_in_dialog(page: Page, token: str) -> None:
+    """Enters the token when the browser asks for it while it loads a document."""
+    session = page.context.new_cdp_session(page)
+    answer = {"response": "ProvideCredentials", "username": "operator", "password": token}
+
+    def send(method: str, event: dict[str, str], **fields: object) -> None:
+        session.send(method, {"requestId": event["requestId"], **fields})
+
+    session.on("Fetch.requestPaused", lambda event: send("Fetch.continueRequest", event))
+    session.on("Fetch.authRequired", lambda event: send("Fetch.continueWithAuth", event, authChallengeResponse=answer))
+    session.send("Fetch.enable", {"handleAuthRequests": True, "patterns": [{"resourceType": "Document"}]})
+
+
 def rows(page: Page, section: str) -> Locator:
     return page.locator(f"#{section} tbody tr")
 

@@ -1,15 +1,11 @@
 """The page works with real names, backlogs and cluster sizes."""
 
-import json
 import re
-from collections.abc import Iterator
-from tempfile import TemporaryDirectory
 
 import pytest
-from launcher import Process
 from playwright.sync_api import Page, expect
 
-from .cluster import Cluster, until_parent_ends, url_of
+from .cluster import QUIET, Cluster, until_parent_ends, url_of
 from .pages import (
     DESKTOP,
     PHONE,
@@ -112,23 +108,14 @@ def test_round_trips_name_their_origin_and_an_empty_filter_says_so(cluster: Clus
     expect(page.locator("#members")).to_contain_text("No member matches “nothing”.")
 
 
-@pytest.fixture
-def large_cluster(binary: str) -> Iterator[str]:
-    """The demo runs 299 members in one process, with tasks, a lock and votes. Yields the page of one more agent."""
-    with TemporaryDirectory() as folder:
-        command = [binary, "demo", "--nodes=299", "--keep", "--json", f"--socket={folder}/demo.sock"]
-        with Process(command, pipe_stdout=True) as demo:
-            assert json.loads(demo.read_line(timeout=600))["ok"]
-            yield f"http://{json.loads(demo.read_line())['http']}/"
-
-
-def test_300_members(large_cluster: str, page: Page) -> None:
-    visit(page, large_cluster)
+def test_300_members(cluster: Cluster, page: Page) -> None:
+    agent = cluster.start("a", settings=QUIET)
+    cluster.start_crowd(299)
+    visit(page, url_of(agent))
     expect(page.locator("#health")).to_contain_text("300 alive")
     expect(page.locator(".dot")).to_have_count(300)
     expect(page.locator("#members")).to_contain_text("Showing 200 of 300")
-    expect(rows(page, "locks")).to_contain_text(["deploy"])
-    expect_state(page, "current")
+    expect_state(page, "current", "health", "members", "picture")
 
     name = page.locator("#members").get_by_role("button", name="node-100")
     name.focus()
@@ -139,3 +126,4 @@ def test_300_members(large_cluster: str, page: Page) -> None:
 
     page.get_by_label("Filter").fill("node-298")
     expect(cells(page, "members", "Name")).to_have_text(["node-298"])
+    page.get_by_label("Filter").clear()

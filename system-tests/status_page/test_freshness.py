@@ -9,7 +9,14 @@ from launcher import free_ports
 from playwright.sync_api import Page, Route, expect
 
 from .cluster import Cluster, token_file, url_of
-from .pages import cells, expect_state, rows, visit, wait_for_refreshes
+from .pages import (
+    answer_sign_in_dialog,
+    cells,
+    expect_state,
+    rows,
+    visit,
+    wait_for_refreshes,
+)
 
 
 def test_a_lock_disappears_when_the_agent_restarts_without_it(cluster: Cluster, page: Page) -> None:
@@ -77,14 +84,12 @@ def test_messages_are_counted_while_the_stream_is_open(cluster: Cluster, page: P
 def test_a_changed_token_is_named_as_the_cause(cluster: Cluster, page: Page) -> None:
     agent = cluster.start("a")
     visit(page, url_of(agent))
-    token = token_file(agent).read_text()
     token_file(agent).unlink()
     agent.run("reload")
     expect(page.locator("#verdict")).to_have_text("The agent rejects this browser's token")
     expect_state(page, "stale", "members", "tasks")
 
-    token_file(agent).write_text(token)
-    agent.run("reload")
+    answer_sign_in_dialog(page, token_file(agent).read_text().strip())
     page.get_by_role("button", name="Sign in").click()
     expect_state(page, "current")
 
@@ -108,6 +113,23 @@ def test_an_error_of_a_proxy_is_named_and_affects_only_its_sections(cluster: Clu
     page.route("**/v1/tasks/workers*", lambda route: route.fulfill(status=502, body="<h1>Bad Gateway</h1>"))
     expect(page.locator("#workers")).to_contain_text(re.compile("Stale since .* A proxy responds with status 502"))
     expect_state(page, "current", "health", "tasks")
+
+
+def test_no_member_passes_for_complete_while_some_lag_unnamed(cluster: Cluster, page: Page) -> None:
+    """The agent names only 20 of the members that are missing writes. This adds five others to its count."""
+
+    def add_lagging(route: Route) -> None:
+        status = agent.ask("status")
+        status["convergence"]["known"] += 5
+        route.fulfill(json=status)
+
+    agent = cluster.start("a")
+    visit(page, url_of(agent))
+    expect(cells(page, "members", "Missing writes")).to_have_text(["–"])
+    page.route("**/v1/status*", add_lagging)
+    expect(cells(page, "members", "Missing writes")).to_have_text(["unknown"])
+    expect(page.locator("#keys")).to_contain_text("Writes are missing at 5 members")
+    page.unroute_all(behavior="wait")
 
 
 def test_the_headline_agrees_with_the_status_command(cluster: Cluster, page: Page) -> None:
