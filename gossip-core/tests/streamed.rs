@@ -10,7 +10,7 @@ use gossip_core::{Config, Event};
 use crate::bursts::{all_arrive, burst, linked, missing};
 use crate::cluster::{Cluster, is_lost};
 
-fn with_frames(config: &mut Config) {
+pub(crate) fn with_frames(config: &mut Config) {
     config.transport.stream = Some(65_536);
 }
 
@@ -25,7 +25,7 @@ fn flood(cluster: &mut Cluster, senders: &[u64], len: usize, millis: u64) -> Vec
 }
 
 /// Bytes sent in datagrams, and in frames.
-fn traffic(cluster: &Cluster) -> (usize, usize) {
+pub(crate) fn traffic(cluster: &Cluster) -> (usize, usize) {
     (cluster.bytes.values().sum::<u64>() as usize, cluster.frames.iter().map(|(.., len)| len).sum())
 }
 

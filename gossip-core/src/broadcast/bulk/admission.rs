@@ -63,8 +63,9 @@ impl<P: Peer> Bulk<P> {
         }
         self.review_zone(cx, is_filtered);
         let stale = published_at.age(cx.now) >= IDLE;
+        let upstream_slot = upstream.map(|(slot, ..)| slot);
         let supplier = upstream.filter(|(slot, _, path)| {
-            !stale && self.prefers_stream(cx, (*slot, path.round_trip), is_pushed(&manifest) && !is_busy)
+            self.prefers_stream(cx, (*slot, path.round_trip), is_pushed(&manifest) && !is_busy) && !stale
         });
         let supplier = supplier.map(|(slot, ..)| slot);
         let upstream = upstream.filter(|_| is_pushed(&manifest) && !is_filtered && supplier.is_none());
@@ -75,7 +76,9 @@ impl<P: Peer> Bulk<P> {
         let has_turn = is_next && (supplier.is_some() || self.bodies.fetching() < most);
         if !(has_turn && self.reserve(cx, manifest.len as usize)) {
             cx.stats.bulk_refused += 1;
-            return self.defer(cx, Deferred { short, message, manifest, progress: cx.now, supplier }, stale);
+            let deferred =
+                Deferred { short, message, manifest, progress: cx.now, supplier: upstream_slot, is_stale: stale };
+            return self.defer(cx, deferred);
         }
         if let Some(supplier) = supplier {
             self.order(cx, supplier, short, Body::wanted(cx.now, message, manifest));

@@ -20,12 +20,16 @@ pub(super) struct Deferred {
     pub(super) manifest: Manifest,
     /// When the manifest or the latest part arrived.
     pub(super) progress: Instant,
-    /// The neighbour from which to stream the payload, if any.
+    /// The neighbour that sent the manifest, unless it has failed to supply this payload. The payload is streamed from
+    /// there if the link allows it when the download starts.
+    ///
+    /// No other neighbour is asked, because two members that both lack a payload could then wait for each other.
     pub(super) supplier: Option<LinkSlot>,
+    /// Whether the payload is old, or its download has stalled. It may then no longer be available anywhere.
+    pub(super) is_stale: bool,
 }
 
-/// The sort key, as `(is stale, arrival order)`. A payload is *stale* if it is old, or its download has stalled. Stale
-/// payloads come last, because they may no longer be available anywhere.
+/// The sort key, as `(is stale, arrival order)`, so that stale payloads come last.
 type QueueKey = (bool, u64);
 
 #[derive(Debug, Default)]
@@ -55,12 +59,13 @@ impl Backlog {
 
     /// Queues a deferred download, and returns false if the backlog is full. No other payload may have the same short
     /// id.
-    pub(super) fn push(&mut self, deferred: Deferred, stale: bool, budget: &Budget) -> bool {
+    pub(super) fn push(&mut self, deferred: Deferred, budget: &Budget) -> bool {
         let has_capacity = self.queue.len() < budget.cap(MAX_DEFERRED);
         if has_capacity {
             self.pushed += 1;
-            self.keys.insert(deferred.short, (stale, self.pushed));
-            self.queue.insert((stale, self.pushed), deferred);
+            let key = (deferred.is_stale, self.pushed);
+            self.keys.insert(deferred.short, key);
+            self.queue.insert(key, deferred);
         }
         has_capacity
     }

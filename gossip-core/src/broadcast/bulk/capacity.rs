@@ -119,10 +119,10 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Adds a payload to the backlog. If `stale` is set, it is queued behind all fresh payloads.
-    pub(super) fn defer(&mut self, cx: &mut Cx<'_, P>, deferred: Deferred, stale: bool) {
+    /// Adds a payload to the backlog.
+    pub(super) fn defer(&mut self, cx: &mut Cx<'_, P>, deferred: Deferred) {
         let id = deferred.message.id;
-        if !self.backlog.push(deferred, stale, cx.budget) {
+        if !self.backlog.push(deferred, cx.budget) {
             self.abandon(cx, id);
         }
         self.tick_soon(cx);
@@ -155,13 +155,21 @@ impl<P: Peer> Bulk<P> {
         while let Some(first) = self.backlog.first() {
             let (short, len) = (first.short, first.manifest.len as usize);
             let supplier = first.supplier.filter(|slot| self.may_order(cx, *slot));
-            if (supplier.is_none() && self.bodies.fetching() >= MAX_FETCHING) || !self.reserve(cx, len) {
+            let has_turn = match supplier {
+                None => self.bodies.fetching() < MAX_FETCHING,
+                // A link serves its requests in order, so stale payloads must not queue up ahead of future ones.
+                Some(_) => !first.is_stale || self.bodies.incomplete() < MAX_FETCHING,
+            };
+            if !has_turn || !self.reserve(cx, len) {
                 break;
             }
-            let Some(Deferred { message, manifest, progress, .. }) = self.backlog.remove(short) else { break };
+            let Some(Deferred { message, manifest, progress, is_stale, .. }) = self.backlog.remove(short) else {
+                break;
+            };
             let (origin, mut body) = (message.id.origin, Body::wanted(cx.now, message, manifest));
             body.progress = progress;
             body.announced = progress;
+            body.is_stale = is_stale;
             if let Some(supplier) = supplier {
                 self.order(cx, supplier, short, body);
                 continue;
@@ -214,7 +222,7 @@ impl<P: Peer> Bulk<P> {
 
     fn return_to_backlog(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
         if let Some(Body { message, manifest, progress, .. }) = self.forget(short) {
-            self.defer(cx, Deferred { short, message, manifest, progress, supplier: None }, true);
+            self.defer(cx, Deferred { short, message, manifest, progress, supplier: None, is_stale: true });
         }
     }
 

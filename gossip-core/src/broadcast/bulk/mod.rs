@@ -131,8 +131,9 @@ pub(super) struct Bulk<P> {
     neighbours: Neighbours<P>,
     confirmations: Confirmations,
     confirmers: Confirmers,
-    /// Payloads whose stream transfer was abandoned, and that must be fetched from partners instead.
-    abandoned_orders: Vec<ShortId>,
+    /// Payloads whose stream transfer was abandoned, and that must be fetched from partners instead. An entry names the
+    /// supplier if only its link has stalled, so that the payload can still be streamed if it has to wait.
+    abandoned_orders: Vec<(ShortId, Option<LinkSlot>)>,
     /// Application messages whose payloads are incomplete or deferred, with the arrival time of each manifest.
     awaited: BTreeMap<MessageId, (ShortId, Instant)>,
     review_at: Instant,

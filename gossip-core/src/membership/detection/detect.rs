@@ -244,6 +244,8 @@ impl<P: Peer> Membership<P> {
         let rtt = check.and_then(|check| check.round_trip(cx.now, number));
         let (Some(check), Some(rtt)) = (check, rtt) else { return self.on_late_ack(cx, from, index, number) };
 
+        #[cfg(feature = "broadcast")]
+        cx.table.loss.sample_first_ack(number != check.number);
         if check.is_from_before_stall(number) {
             self.confirm_alive(cx, index, Evidence::Stale);
             return true;

@@ -148,7 +148,7 @@ impl<P: Peer> Bulk<P> {
             let is_fit = cx.table.stream(neighbour.row).is_none_or(|stream| stream.is_fit_for_payloads(cx.now));
             // Avoid streaming on lossy paths. TCP mistakes random loss for congestion, whereas downloads from partners
             // do not.
-            are_accepted && is_near && has_lane && is_fit && !cx.table.loss.is_high()
+            are_accepted && is_near && has_lane && is_fit && !cx.table.loss.drops_packets()
         })
     }
 
@@ -238,12 +238,12 @@ impl<P: Peer> Bulk<P> {
                 let completion = body.put(cx.now, cx.hashes, first..first + count, bytes);
                 self.on_parts_stored(cx, short, first..first + count, completion);
             }
-            None => self.abandoned_orders.push(short),
+            None => self.abandoned_orders.push((short, None)),
         }
         if is_slow {
             let wanted = self.neighbours.get(slot).into_iter().flat_map(|neighbour| neighbour.orders.wanted.iter());
             let is_large = |short: &ShortId| self.bodies.get(*short).is_some_and(|body| !is_pushed(&body.manifest));
-            self.abandoned_orders.extend(wanted.map(|(short, _)| *short).filter(is_large));
+            self.abandoned_orders.extend(wanted.map(|(short, _)| *short).filter(is_large).map(|short| (short, None)));
         }
         if is_due {
             self.flush(cx, slot, Lane::Stream);
@@ -259,7 +259,7 @@ impl<P: Peer> Bulk<P> {
         }
         let waits = if orders.has_received { STALL_TIMEOUTS } else { FIRST_FRAME_TIMEOUTS };
         if !has_lane || cx.now >= orders.waits_since + base_timeout(cx) * waits {
-            self.abandoned_orders.extend(orders.bodies());
+            self.abandoned_orders.extend(orders.bodies().map(|short| (short, Some(slot))));
             orders.open.clear();
             orders.wanted.clear();
             orders.open_bytes = 0;
@@ -270,7 +270,7 @@ impl<P: Peer> Bulk<P> {
         while let Some(lost) = orders.open.front().copied().filter(|open| cx.now >= open.at + IDLE) {
             orders.open.pop_front();
             orders.open_bytes -= lost.bytes;
-            self.abandoned_orders.push(lost.rest.body);
+            self.abandoned_orders.push((lost.rest.body, None));
         }
         if orders.are_due() {
             self.flush(cx, slot, Lane::Stream);
@@ -281,13 +281,13 @@ impl<P: Peer> Bulk<P> {
     /// Falls back to downloading from partners for payloads whose stream transfer was abandoned.
     pub(in crate::broadcast::bulk) fn fall_back_to_partners(&mut self, cx: &mut Cx<'_, P>) {
         let mut origin = None;
-        for short in core::mem::take(&mut self.abandoned_orders) {
+        for (short, supplier) in core::mem::take(&mut self.abandoned_orders) {
             let Some(body) = self.bodies.get(short).filter(|body| body.is_ordered) else { continue };
             origin = Some(body.message.id.origin);
             if !body.have.is_empty() || self.bodies.fetching() < MAX_FETCHING {
                 self.bodies.cancel_order(cx.now, short);
-            } else if let Some(Body { message, manifest, progress, .. }) = self.forget(short) {
-                self.defer(cx, Deferred { short, message, manifest, progress, supplier: None }, false);
+            } else if let Some(Body { message, manifest, progress, is_stale, .. }) = self.forget(short) {
+                self.defer(cx, Deferred { short, message, manifest, progress, supplier, is_stale });
             }
         }
         let Some(origin) = origin else { return };

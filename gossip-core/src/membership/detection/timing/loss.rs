@@ -5,37 +5,72 @@ use core::time::Duration;
 /// Statistics on how often the first ping of a probe is not acknowledged in time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Loss {
-    /// The smoothed loss rate, in units of 1/1024.
-    loss_rate: u16,
-    samples: u16,
+    /// The share of first pings that were not acknowledged in time.
+    unanswered: Rate,
+    /// The share of answered probes whose first ack was for a retry. Unlike `unanswered`, it does not rise if acks are
+    /// merely late, as they are on a machine that is short of CPU time.
+    #[cfg(feature = "broadcast")]
+    dropped: Rate,
     /// Number of unanswered pings since the last answer.
     streak: u16,
     /// Total number of unanswered pings.
     misses: u64,
 }
 
-impl Loss {
-    /// Number of pings in the moving average. Until there are this many samples, all have equal weight.
-    const AVERAGING_WINDOW: u16 = 32;
+/// A moving average of how often something happens.
+#[derive(Clone, Copy, Debug, Default)]
+struct Rate {
+    /// In units of 1/1024.
+    value: u16,
+    samples: u16,
+}
 
+impl Rate {
+    /// Number of samples in the average. Until there are this many, all have equal weight.
+    const WINDOW: u16 = 32;
+
+    fn sample(&mut self, has_happened: bool) {
+        self.samples = (self.samples + 1).min(Self::WINDOW);
+        let contribution = if has_happened { 1024 / self.samples } else { 0 };
+        self.value = (self.value - self.value / self.samples + contribution).min(1024);
+    }
+
+    /// Whether the rate is at least about one in eight.
+    #[cfg(feature = "broadcast")]
+    fn is_high(self) -> bool {
+        self.value >= 128
+    }
+}
+
+impl Loss {
     pub(in crate::membership) fn sample(&mut self, answered: bool) {
         self.streak = if answered { 0 } else { self.streak.saturating_add(1) };
         self.misses += u64::from(!answered);
-        self.samples = (self.samples + 1).min(Self::AVERAGING_WINDOW);
-        let contribution = if answered { 0 } else { 1024 / self.samples };
-        self.loss_rate = (self.loss_rate - self.loss_rate / self.samples + contribution).min(1024);
+        self.unanswered.sample(!answered);
+    }
+
+    /// Records whether the first ack of a probe, however late, was for a retry instead of the first ping.
+    #[cfg(feature = "broadcast")]
+    pub(in crate::membership) fn sample_first_ack(&mut self, is_for_retry: bool) {
+        self.dropped.sample(is_for_retry);
     }
 
     /// Returns how many consecutive pings must fail before packet loss is an unlikely explanation. At loss rates of up
     /// to 50 %, such a streak has a probability of at most about 1 in 500.
     pub(crate) fn significant_streak(self) -> u32 {
-        4 + 24 * u32::from(self.loss_rate) * u32::from(self.loss_rate) / (1024 * 1024)
+        4 + 24 * u32::from(self.unanswered.value) * u32::from(self.unanswered.value) / (1024 * 1024)
     }
 
     /// Whether the loss rate is at least about one in eight.
     #[cfg(feature = "broadcast")]
     pub(crate) fn is_high(self) -> bool {
-        self.loss_rate >= 128
+        self.unanswered.is_high()
+    }
+
+    /// Like [`Self::is_high`], but counts only the packets that the network has dropped, and not late ones.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn drops_packets(self) -> bool {
+        self.dropped.is_high()
     }
 
     #[cfg(feature = "broadcast")]
@@ -45,7 +80,7 @@ impl Loss {
 
     /// Whether the loss rate is at most about one in twenty.
     pub(super) fn is_low(self) -> bool {
-        u32::from(self.loss_rate) <= 1024 / u32::from(Self::AVERAGING_WINDOW) * 3 / 2
+        u32::from(self.unanswered.value) <= 1024 / u32::from(Rate::WINDOW) * 3 / 2
     }
 
     /// Whether enough consecutive pings have failed to suggest that several members are down. If the loss rate is low,
@@ -58,7 +93,7 @@ impl Loss {
     /// Extends a timeout by up to a factor of three if the loss rate exceeds 50 %, because missing acks are then weaker
     /// evidence.
     pub(super) fn stretch(self, timeout: Duration) -> Duration {
-        timeout * (1024 + 4 * u32::from(self.loss_rate.saturating_sub(512))) / 1024
+        timeout * (1024 + 4 * u32::from(self.unanswered.value.saturating_sub(512))) / 1024
     }
 }
 
