@@ -56,6 +56,11 @@ impl<T> HashTable<T> {
         Ok(Occupied { table: self, at })
     }
 
+    /// Returns all elements, in an unspecified order.
+    pub fn iter(&self) -> slice::Iter<'_, T> {
+        self.0.iter()
+    }
+
     /// Returns all elements, since any of them may have this hash.
     pub fn iter_hash(&self, _: u64) -> slice::Iter<'_, T> {
         self.0.iter()

@@ -3,10 +3,12 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use gossip_collections::{BTreeMap, BTreeSet};
+use gossip_collections::BTreeSet;
 
 use super::body::Body;
 use super::partners::PartnerSlot;
+use super::short_map::ShortMap;
+use crate::random::MapHasher;
 use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 
@@ -15,9 +17,9 @@ const MAX_BODIES: usize = 8192;
 /// Maximum number of stored payloads that this node published.
 const MAX_OWN: usize = 4096;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct BodyStore {
-    all: BTreeMap<ShortId, Box<Body>>,
+    all: ShortMap<Box<Body>>,
     /// Active transfers: payloads being downloaded from partners, and this node's own payloads whose parts are still
     /// being offered to one partner each (super-seeding).
     active: Vec<ShortId>,
@@ -36,12 +38,25 @@ pub(super) struct BodyStore {
 }
 
 impl BodyStore {
+    pub(super) fn new(hasher: &MapHasher) -> Self {
+        Self {
+            all: ShortMap::new(hasher),
+            active: Vec::new(),
+            own: BTreeSet::new(),
+            published: 0,
+            cached: Default::default(),
+            ordered: 0,
+            bytes: 0,
+            own_bytes: 0,
+        }
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.all.is_empty()
+        self.all.len() == 0
     }
 
     /// Whether the store has space for a payload of `len` bytes.
@@ -72,11 +87,11 @@ impl BodyStore {
     }
 
     pub(super) fn get(&self, short: ShortId) -> Option<&Body> {
-        self.all.get(&short).map(|body| &**body)
+        self.all.get(short).map(|body| &**body)
     }
 
     pub(super) fn get_mut(&mut self, short: ShortId) -> Option<&mut Body> {
-        self.all.get_mut(&short).map(|body| &mut **body)
+        self.all.get_mut(short).map(|body| &mut **body)
     }
 
     /// Inserts a payload. No stored payload may have the same short id, and only a payload that this node published may
@@ -97,7 +112,7 @@ impl BodyStore {
 
     /// Stops streaming a payload from a neighbour, so that its remaining parts are requested from partners instead.
     pub(super) fn cancel_order(&mut self, now: Instant, short: ShortId) {
-        let Some(body) = self.all.get_mut(&short).filter(|body| body.is_ordered) else { return };
+        let Some(body) = self.all.get_mut(short).filter(|body| body.is_ordered) else { return };
         (body.is_ordered, body.is_active, body.touched) = (false, true, now);
         self.ordered -= 1;
         self.active.push(short);
@@ -105,7 +120,7 @@ impl BodyStore {
 
     /// Adds another member's complete payload to the LRU index, or updates its position there.
     pub(super) fn cache(&mut self, short: ShortId) {
-        let Some(body) = self.all.get_mut(&short) else { return };
+        let Some(body) = self.all.get_mut(short) else { return };
         self.ordered -= usize::from(core::mem::take(&mut body.is_ordered));
         let cached = &mut self.cached[usize::from(body.is_confirmed)];
         cached.remove(&(body.rank, short));
@@ -115,7 +130,7 @@ impl BodyStore {
 
     /// Records that all downstream members have a payload.
     pub(super) fn confirm(&mut self, now: Instant, short: ShortId) {
-        let Some(body) = self.all.get_mut(&short).filter(|body| body.is_complete()) else { return };
+        let Some(body) = self.all.get_mut(short).filter(|body| body.is_complete()) else { return };
         (body.is_confirmed, body.open, body.touched) = (true, true, now);
         if self.cached[0].remove(&(body.rank, short)) {
             body.rank = now.as_micros();
@@ -125,7 +140,7 @@ impl BodyStore {
 
     /// Records that a member still needs a payload. Returns whether this node has the complete payload.
     pub(super) fn remind(&mut self, now: Instant, short: ShortId) -> bool {
-        let Some(body) = self.all.get_mut(&short).filter(|body| body.is_complete()) else { return false };
+        let Some(body) = self.all.get_mut(short).filter(|body| body.is_complete()) else { return false };
         (body.is_confirmed, body.touched) = (false, now);
         if self.cached[1].remove(&(body.rank, short)) {
             self.cached[0].insert((body.rank, short));
@@ -134,7 +149,8 @@ impl BodyStore {
     }
 
     pub(super) fn remove(&mut self, short: ShortId) -> Option<Body> {
-        let body = self.all.remove(&short)?;
+        let body = self.all.remove(short)?;
+        self.all.release_if_empty();
         self.bytes -= body.manifest.len as usize;
         self.ordered -= usize::from(body.is_ordered);
         if self.own.remove(&(body.rank, short)) {
@@ -152,7 +168,7 @@ impl BodyStore {
     pub(super) fn prune_active(&mut self) {
         let all = &mut self.all;
         self.active.retain(|short| {
-            all.get_mut(short).is_some_and(|body| {
+            all.get_mut(*short).is_some_and(|body| {
                 body.is_active = !body.is_complete() || !body.open;
                 body.is_active
             })
@@ -189,7 +205,7 @@ impl BodyStore {
     pub(super) fn oldest_cached(&mut self, is_confirmed: bool) -> Option<(ShortId, Instant)> {
         loop {
             let (rank, short) = *self.cached[usize::from(is_confirmed)].first()?;
-            let touched = self.all.get(&short)?.touched;
+            let touched = self.all.get(short)?.touched;
             if rank == touched.as_micros() {
                 return Some((short, touched));
             }
@@ -198,11 +214,13 @@ impl BodyStore {
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = ShortId> {
-        self.all.keys().copied()
+        self.all.keys_where(|_| true).into_iter()
     }
 
     /// Clears a partner's state so that its slot can be reused.
     pub(super) fn forget_partner(&mut self, slot: PartnerSlot) {
-        self.all.values_mut().for_each(|body| body.forget_partner(slot));
+        for short in self.all.keys_where(|body| body.refers_to(slot)) {
+            self.all.get_mut(short).into_iter().for_each(|body| body.forget_partner(slot));
+        }
     }
 }

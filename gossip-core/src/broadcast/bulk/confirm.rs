@@ -8,15 +8,15 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::BTreeMap;
-
 use super::Bulk;
 use super::body::Body;
 use super::capacity::{IDLE, base_timeout};
+use super::short_map::ShortMap;
 use crate::broadcast::overlay::slots::{LinkSlot, Slots};
 use crate::peer::Peer;
 use crate::protocol::Cx;
-use crate::time::Instant;
+use crate::random::MapHasher;
+use crate::time::{Instant, earliest};
 use crate::wire::broadcast::ShortId;
 use crate::wire::streamed::Status;
 
@@ -45,33 +45,41 @@ struct PendingConfirmation {
     ask_at: Instant,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Confirmations {
     /// The confirmation state of each payload. If this node reports upstream that some members may lack the payload (a
     /// *doubtful* result), the entry is kept so that the report can be retransmitted.
-    pending: BTreeMap<ShortId, PendingConfirmation>,
+    pending: ShortMap<PendingConfirmation>,
     /// Payloads whose confirmation state has changed, so that a confirmation may now be due.
     pub(super) changed: Vec<ShortId>,
 }
 
 impl Confirmations {
+    pub(super) fn new(hasher: &MapHasher) -> Self {
+        Self { pending: ShortMap::new(hasher), changed: Vec::new() }
+    }
+
     /// Whether a neighbour has yet to confirm a payload.
     pub(super) fn is_awaited(&self, short: ShortId) -> bool {
-        self.pending.get(&short).is_some_and(|pending| pending.unconfirmed != Slots::default())
+        self.pending.get(short).is_some_and(|pending| pending.unconfirmed != Slots::default())
     }
 
     pub(super) fn remove(&mut self, short: ShortId) {
-        self.pending.remove(&short);
+        self.pending.remove(short);
     }
 
     pub(super) fn forget_link(&mut self, slot: LinkSlot) {
-        for (short, pending) in self.pending.iter_mut() {
+        let refers_to_link = |pending: &PendingConfirmation| {
+            pending.upstream == Some(slot) || pending.requesters.union(pending.unconfirmed).contains(slot)
+        };
+        for short in self.pending.keys_where(refers_to_link) {
+            let Some(pending) = self.pending.get_mut(short) else { continue };
             pending.upstream.take_if(|upstream| *upstream == slot);
             pending.requesters.remove(slot);
             if pending.unconfirmed.contains(slot) {
                 pending.unconfirmed.remove(slot);
                 pending.is_doubtful = true;
-                self.changed.push(*short);
+                self.changed.push(short);
             }
         }
     }
@@ -114,7 +122,7 @@ impl<P: Peer> Bulk<P> {
 
     /// Records that a manifest was pushed to a neighbour, which must now confirm the payload.
     pub(in crate::broadcast) fn await_confirmation(&mut self, short: ShortId, slot: LinkSlot) {
-        let Some(pending) = self.confirmations.pending.get_mut(&short).filter(|pending| pending.upstream != Some(slot))
+        let Some(pending) = self.confirmations.pending.get_mut(short).filter(|pending| pending.upstream != Some(slot))
         else {
             return;
         };
@@ -126,7 +134,7 @@ impl<P: Peer> Bulk<P> {
 
     pub(super) fn handle_confirmation(&mut self, slot: LinkSlot, short: ShortId, is_doubtful: bool) {
         if let Some(pending) =
-            self.confirmations.pending.get_mut(&short).filter(|pending| pending.unconfirmed.contains(slot))
+            self.confirmations.pending.get_mut(short).filter(|pending| pending.unconfirmed.contains(slot))
         {
             pending.unconfirmed.remove(slot);
             pending.is_doubtful |= is_doubtful;
@@ -137,7 +145,7 @@ impl<P: Peer> Bulk<P> {
     /// Handles a neighbour's request to confirm a payload whose manifest this node has received. If the payload is
     /// still missing, the response is deferred until it arrives.
     pub(in crate::broadcast) fn handle_confirmation_query(&mut self, now: Instant, slot: LinkSlot, short: ShortId) {
-        if let Some(pending) = self.confirmations.pending.get_mut(&short) {
+        if let Some(pending) = self.confirmations.pending.get_mut(short) {
             if pending.upstream != Some(slot) {
                 pending.requesters.insert(slot);
             }
@@ -172,7 +180,7 @@ impl<P: Peer> Bulk<P> {
     pub(super) fn confirm(&mut self, now: Instant) {
         while let Some(short) = self.confirmations.changed.pop() {
             let is_missing = self.is_missing(short);
-            let Some(pending) = self.confirmations.pending.get_mut(&short).filter(|_| !is_missing) else { continue };
+            let Some(pending) = self.confirmations.pending.get_mut(short).filter(|_| !is_missing) else { continue };
             for requester in core::mem::take(&mut pending.requesters).iter() {
                 self.neighbours.queue_status(now, requester, Status::Confirmed, short);
             }
@@ -195,18 +203,26 @@ impl<P: Peer> Bulk<P> {
 
     /// Queries neighbours for overdue confirmations and discards expired entries. Returns the next deadline.
     pub(super) fn review_confirmations(&mut self, cx: &Cx<'_, P>) -> Option<Instant> {
-        self.confirmations.pending.retain(|_, pending| cx.now < pending.since + TIMEOUT);
-        let mut next: Option<Instant> = None;
-        for (short, pending) in self.confirmations.pending.iter_mut() {
-            if pending.ask_at <= cx.now {
-                pending
-                    .unconfirmed
-                    .iter()
-                    .for_each(|slot| self.neighbours.queue_status(cx.now, slot, Status::Question, *short));
-                pending.ask_at = (cx.now + cx.now.since(pending.since) / 2).min(pending.since + TIMEOUT);
+        let mut next = None;
+        let due = self.confirmations.pending.keys_where(|pending| {
+            let is_due = pending.ask_at <= cx.now || cx.now >= pending.since + TIMEOUT;
+            next = earliest([next, (!is_due).then_some(pending.ask_at)]);
+            is_due
+        });
+
+        for short in due {
+            let Some(pending) = self.confirmations.pending.get_mut(short) else { continue };
+            if cx.now >= pending.since + TIMEOUT {
+                self.confirmations.remove(short);
+                continue;
             }
-            next = Some(next.map_or(pending.ask_at, |next| next.min(pending.ask_at)));
+            for slot in pending.unconfirmed.iter() {
+                self.neighbours.queue_status(cx.now, slot, Status::Question, short);
+            }
+            pending.ask_at = (cx.now + cx.now.since(pending.since) / 2).min(pending.since + TIMEOUT);
+            next = earliest([next, Some(pending.ask_at)]);
         }
+        self.confirmations.pending.release_if_empty();
         next
     }
 }

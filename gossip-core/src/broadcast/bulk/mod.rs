@@ -27,6 +27,7 @@ mod neighbours;
 mod partners;
 mod payloads;
 mod pushed;
+mod short_map;
 mod skipped;
 mod stream;
 mod unserved;
@@ -65,6 +66,7 @@ use crate::membership::MemberIndex;
 use crate::path::congestion::fetch_window::FetchWindow;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Protocol, Source, Target, Urgency};
+use crate::random::MapHasher;
 use crate::time::{Instant, earliest};
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::{Manifest, Section};
@@ -163,10 +165,10 @@ pub(super) struct Bulk<P> {
 }
 
 impl<P: Peer> Bulk<P> {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(hasher: &MapHasher) -> Self {
         Self {
             intents: Intents::new(MAX_INTENTS),
-            bodies: BodyStore::default(),
+            bodies: BodyStore::new(hasher),
             backlog: Backlog::default(),
             is_store_full: false,
             received_at: Instant::ZERO,
@@ -175,7 +177,7 @@ impl<P: Peer> Bulk<P> {
             zone: Zone::unknown(),
             is_filtered: false,
             neighbours: Neighbours::new(),
-            confirmations: Confirmations::default(),
+            confirmations: Confirmations::new(hasher),
             confirmers: Confirmers::default(),
             abandoned_orders: Vec::new(),
             awaited: BTreeMap::default(),

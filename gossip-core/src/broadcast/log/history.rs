@@ -127,6 +127,10 @@ impl History {
         }
     }
 
+    pub(crate) fn hasher(&self) -> &MapHasher {
+        &self.hasher
+    }
+
     /// Returns an empty history that uses the same hasher.
     pub(super) fn empty_like(&self) -> Self {
         Self::new(self.hasher.clone())

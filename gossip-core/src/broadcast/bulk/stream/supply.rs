@@ -122,13 +122,14 @@ impl<P: Peer> Bulk<P> {
         packet: &mut Writer<'_>,
     ) -> bool {
         let Some(supply) = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.supply) else { return false };
+        let backlog_timeout = base_timeout(cx) * BACKLOG_TIMEOUTS;
         let mut at = 0;
         while let Some((order, ordered_at)) = supply.open.get_mut(at) {
-            let is_moving = cx.now < self.received_at.max(*ordered_at) + base_timeout(cx) * BACKLOG_TIMEOUTS;
+            let is_moving = || cx.now < self.received_at.max(*ordered_at) + backlog_timeout;
             let (short, body) = (order.body, self.bodies.get_mut(order.body));
             let next = match &body {
                 Some(body) => step(body, order, packet.room().saturating_sub(Span::OVERHEAD)),
-                None if is_moving && self.backlog.contains(short) => Step::Wait,
+                None if is_moving() && self.backlog.contains(short) => Step::Wait,
                 None => Step::Refuse,
             };
             let (bytes, count) = match next {
