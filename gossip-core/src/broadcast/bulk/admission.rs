@@ -34,13 +34,15 @@ pub(super) struct ManifestContext {
 impl<P: Peer> Bulk<P> {
     /// Starts downloading a payload, or defers it to the backlog. If the upstream neighbour neither streams nor pushes
     /// the parts, they are requested from the members in `near` and from random members.
+    ///
+    /// Returns whether the caller must run a tick to send those requests. One tick serves any number of payloads.
     pub(super) fn begin(
         &mut self,
         cx: &mut Cx<'_, P>,
         message: Message,
         ManifestContext { upstream, is_filtered, is_busy, published_at, awaited }: ManifestContext,
         near: impl Iterator<Item = MemberIndex>,
-    ) {
+    ) -> bool {
         let short = ShortId::of(cx.hashes.short(message.id.origin()), message.id.sequence);
         if awaited {
             self.awaited.insert(message.id, (short, cx.now));
@@ -56,7 +58,8 @@ impl<P: Peer> Bulk<P> {
         let manifest = Manifest::decode(message.payload()).ok();
         let Some(manifest) = manifest.filter(|manifest| is_free && manifest.len as usize <= max) else {
             cx.stats.bulk_refused += 1;
-            return self.abandon(cx, message.id);
+            self.abandon(cx, message.id);
+            return false;
         };
         if super::has_bulk_writes(&message, &manifest) {
             self.writes_at = Some(cx.now);
@@ -78,24 +81,26 @@ impl<P: Peer> Bulk<P> {
             cx.stats.bulk_refused += 1;
             let deferred =
                 Deferred { short, message, manifest, progress: cx.now, supplier: upstream_slot, is_stale: stale };
-            return self.defer(cx, deferred);
+            self.defer(cx, deferred);
+            return false;
         }
         if let Some(supplier) = supplier {
             self.order(cx, supplier, short, Body::wanted(cx.now, message, manifest));
-            return self.tick_soon(cx);
+            self.tick_soon(cx);
+            return false;
         }
         self.bodies.insert(short, Body::wanted(cx.now, message, manifest));
         if let Some(upstream) = upstream {
             self.expect(cx, short, upstream);
             self.take_early(cx, short);
             self.tick_soon(cx);
-            return;
+            return false;
         }
         self.release_idle_sources(cx);
         for row in near {
             self.try_add_source(cx, row);
         }
         self.partners.iter_mut().for_each(|(_, partner)| partner.ask_at = cx.now);
-        self.tick(cx);
+        true
     }
 }

@@ -2,8 +2,9 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::time::Duration;
 
-use gossip_collections::BTreeSet;
+use gossip_collections::{BTreeSet, VecDeque};
 
 use super::body::Body;
 use super::partners::PartnerSlot;
@@ -20,9 +21,16 @@ const MAX_OWN: usize = 4096;
 #[derive(Debug)]
 pub(super) struct BodyStore {
     all: ShortMap<Box<Body>>,
-    /// Active transfers: payloads being downloaded from partners, and this node's own payloads whose parts are still
-    /// being offered to one partner each (super-seeding).
+    /// Active transfers: the payloads being downloaded from partners, in the order in which their downloads began.
+    /// Complete ones stay until the next tick.
     active: Vec<ShortId>,
+    /// Whether an active transfer may still be restricted to the sources in this node's zone.
+    pub(super) has_zone_restrictions: bool,
+    /// This node's payloads whose parts are being offered to one partner each (super-seeding). Those that have left
+    /// that phase are removed lazily.
+    seeding: VecDeque<ShortId>,
+    /// No super-seeding timeout has started before this time.
+    seeding_since: Instant,
     /// Payloads published by this node, in order of publication.
     own: BTreeSet<(u64, ShortId)>,
     published: u64,
@@ -42,6 +50,9 @@ impl BodyStore {
         Self {
             all: ShortMap::new(hasher),
             active: Vec::new(),
+            has_zone_restrictions: false,
+            seeding: VecDeque::new(),
+            seeding_since: Instant::ZERO,
             own: BTreeSet::new(),
             published: 0,
             cached: Default::default(),
@@ -102,10 +113,14 @@ impl BodyStore {
             body.rank = self.published;
             self.own.insert((body.rank, short));
             self.own_bytes += body.manifest.len as usize;
+            if !body.open {
+                self.seeding.push_back(short);
+            }
         }
         self.bytes += body.manifest.len as usize;
         self.ordered += usize::from(body.is_ordered);
-        body.is_active = if body.is_complete() { !body.open } else { !body.is_ordered };
+        body.is_active = !body.is_complete() && !body.is_ordered;
+        self.has_zone_restrictions |= body.is_active && !body.crosses_zones;
         self.active.extend(body.is_active.then_some(short));
         self.all.insert(short, Box::new(body));
     }
@@ -115,6 +130,7 @@ impl BodyStore {
         let Some(body) = self.all.get_mut(short).filter(|body| body.is_ordered) else { return };
         (body.is_ordered, body.is_active, body.touched) = (false, true, now);
         self.ordered -= 1;
+        self.has_zone_restrictions |= !body.crosses_zones;
         self.active.push(short);
     }
 
@@ -163,16 +179,48 @@ impl BodyStore {
         Some(*body)
     }
 
-    /// Removes complete payloads from `active`, except those whose parts this node is still handing out as the
-    /// publisher (super-seeding).
+    /// Removes complete payloads from `active`.
     pub(super) fn prune_active(&mut self) {
+        if self.active.len() == self.fetching() {
+            return;
+        }
         let all = &mut self.all;
         self.active.retain(|short| {
             all.get_mut(*short).is_some_and(|body| {
-                body.is_active = !body.is_complete() || !body.open;
+                body.is_active = !body.is_complete();
                 body.is_active
             })
         });
+    }
+
+    /// Whether any payload was in the super-seeding phase at the last call of [`Self::take_stalled_seeding`], or has
+    /// entered it since.
+    pub(super) fn is_seeding(&self) -> bool {
+        !self.seeding.is_empty()
+    }
+
+    /// Returns the payloads whose super-seeding has stalled for `timeout`. The caller must end that phase.
+    pub(super) fn take_stalled_seeding(&mut self, now: Instant, timeout: Duration) -> Vec<ShortId> {
+        let since = |short: ShortId| self.all.get(short).filter(|body| !body.open).map(|body| body.since);
+        while self.seeding.front().is_some_and(|oldest| since(*oldest).is_none()) {
+            self.seeding.pop_front();
+        }
+
+        let mut stalled = Vec::new();
+        if now >= self.seeding_since + timeout {
+            self.seeding_since = now;
+            self.seeding.retain(|short| {
+                let Some(since) = since(*short) else { return false };
+                let is_stalled = now >= since + timeout;
+                if is_stalled {
+                    stalled.push(*short);
+                } else {
+                    self.seeding_since = self.seeding_since.min(since);
+                }
+                !is_stalled
+            });
+        }
+        stalled
     }
 
     /// Returns the position of a payload among the active transfers.

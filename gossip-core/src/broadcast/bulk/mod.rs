@@ -136,6 +136,8 @@ pub(super) struct Bulk<P> {
     /// Payloads whose stream transfer was abandoned, and that must be fetched from partners instead. An entry names the
     /// supplier if only its link has stalled, so that the payload can still be streamed if it has to wait.
     abandoned_orders: Vec<(ShortId, Option<LinkSlot>)>,
+    /// Stored payloads that have failed their checksum. Those that have since been completed are removed lazily.
+    corrupt: Vec<ShortId>,
     /// Application messages whose payloads are incomplete or deferred, with the arrival time of each manifest.
     awaited: BTreeMap<MessageId, (ShortId, Instant)>,
     review_at: Instant,
@@ -180,6 +182,7 @@ impl<P: Peer> Bulk<P> {
             confirmations: Confirmations::new(hasher),
             confirmers: Confirmers::default(),
             abandoned_orders: Vec::new(),
+            corrupt: Vec::new(),
             awaited: BTreeMap::default(),
             review_at: Instant::ZERO,
             remind_at: Instant::ZERO,
@@ -301,6 +304,7 @@ impl<P: Peer> Bulk<P> {
     fn forget(&mut self, short: ShortId) -> Option<Body> {
         let body = self.bodies.remove(short)?;
         self.confirmers.forget(body.rank, short);
+        self.corrupt.retain(|corrupt| *corrupt != short);
         for (_, partner) in self.partners.iter_mut() {
             partner.withdraw_requests(short);
             partner.withdraw_offers(short);
@@ -342,6 +346,7 @@ impl<P: Peer> Bulk<P> {
         let busy = !self.early.is_empty()
             || !self.backlog.is_empty()
             || self.bodies.active_len() > 0
+            || self.bodies.is_seeding()
             || self.is_busy()
             || self.awaits_confirmers(cx);
         let period = if self.is_idle(cx) { Self::period(cx).max(SLOW_TICK) } else { Self::period(cx) };
@@ -356,6 +361,7 @@ impl<P: Peer> Bulk<P> {
         let is_lost = |body: &Body| !body.is_complete() && cx.now >= body.progress + IDLE && !is_offered(body);
         self.early.is_empty()
             && self.backlog.is_empty()
+            && !self.bodies.is_seeding()
             && self.partners.iter().all(|(_, partner)| partner.next_announcement >= self.announcements_end())
             && self.bodies.active().all(|(_, body)| is_lost(body))
             && !self.awaits_confirmers(cx)

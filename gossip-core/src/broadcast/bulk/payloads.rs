@@ -133,6 +133,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     fn begin_fetches(&mut self, cx: &mut Cx<'_, P>) {
+        let mut needs_tick = false;
         for message in core::mem::take(&mut self.manifests) {
             // With topic filtering, the neighbours may not have the payload, so also request it from the origin.
             let is_own = message.id.origin == cx.me.id;
@@ -155,12 +156,11 @@ impl<P: Peer> Broadcast<P> {
             let is_expected = self.was_member_at(published_at)
                 || self.log.heads.is_expected(message.id.origin(), message.id.sequence);
             let awaited = message.topic().first() != Some(&0) && is_expected && !is_own;
-            self.bulk.begin(
-                cx,
-                message,
-                ManifestContext { upstream, is_filtered, is_busy, published_at, awaited },
-                near,
-            );
+            let context = ManifestContext { upstream, is_filtered, is_busy, published_at, awaited };
+            needs_tick |= self.bulk.begin(cx, message, context, near);
+        }
+        if needs_tick {
+            self.bulk.tick(cx);
         }
     }
 
