@@ -3,6 +3,7 @@
 //! One task waits for all of its events: capacity for a received frame, readability, writability, a frame to send, and
 //! the next deadline. A stalled peer therefore only delays its own connection.
 
+use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -12,7 +13,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use async_channel::{Sender, TrySendError};
-use gossip_handle::frame::{Decoder, FrameError, Item, Preamble};
+use gossip_handle::frame::{Decoder, FrameError, HEADER_LEN, Item, Preamble};
 
 use super::address_check::AddressCheck;
 use super::lane::Lane;
@@ -21,8 +22,13 @@ use super::links::{Links, Reservation};
 use super::{End, Received};
 use crate::runtime::{Runtime, Stream, Timer};
 
-/// Maximum number of bytes read by one system call.
-const CHUNK: usize = 16 << 10;
+/// Maximum number of bytes of a frame that one system call reads. It covers a whole frame of the default size.
+const CHUNK: usize = 64 << 10;
+
+thread_local! {
+    /// The read buffer of all connections on this thread. It grows to the size of the largest read.
+    static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// The receiving side of a connection, decoded into items.
 pub(super) struct Incoming<S> {
@@ -55,14 +61,42 @@ impl<S: Stream> Incoming<S> {
         }
     }
 
-    /// Reads available bytes, up to the end of the current item. Returns their number, and the item if it is complete.
+    /// Reads available bytes, up to the end of the current item and the next header. Returns their number, and the item
+    /// if it is complete.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<(usize, Option<Item>), End>> {
-        let mut chunk = [0; CHUNK];
-        let wanted = self.decoder.wanted().min(CHUNK);
-        Poll::Ready(match ready!(self.stream.poll_read(cx, &mut chunk[..wanted]))? {
-            0 => Err(End::Closed),
-            len => Ok((len, self.decoder.take(&mut &chunk[..len])?)),
-        })
+        // A thread that is ending has no buffer.
+        let mut buffer = BUFFER.try_with(Cell::take).unwrap_or_default();
+        let read = self.poll_read_with(cx, &mut buffer);
+        _ = BUFFER.try_with(|kept| kept.set(buffer));
+        read
+    }
+
+    fn poll_read_with(
+        &mut self,
+        cx: &mut Context<'_>,
+        buffer: &mut Vec<u8>,
+    ) -> Poll<Result<(usize, Option<Item>), End>> {
+        if self.decoder.wanted() == 0 {
+            // The header that came with the previous item was invalid, and the decoder repeats its error.
+            self.decoder.take(&mut [].as_slice())?;
+        }
+
+        // Asking for the next header saves the system call that would read it, or that would find the socket empty.
+        let ahead = if self.decoder.is_inside() { HEADER_LEN } else { 0 };
+        let wanted = self.decoder.wanted().min(CHUNK) + ahead;
+        if buffer.len() < wanted {
+            *buffer = vec![0; wanted.next_power_of_two().min(CHUNK + HEADER_LEN)];
+        }
+        let len = ready!(self.stream.poll_read(cx, &mut buffer[..wanted]))?;
+        if len == 0 {
+            return Poll::Ready(Err(End::Closed));
+        }
+
+        let mut bytes = &buffer[..len];
+        let item = self.decoder.take(&mut bytes)?;
+        // A header cannot complete another item. If it is invalid, the next call reports that.
+        _ = self.decoder.take(&mut bytes);
+        Poll::Ready(Ok((len, item)))
     }
 }
 
@@ -105,6 +139,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
         preamble_deadline: Option<Duration>,
     ) -> Self {
         let now = Instant::now();
+        let reading = incoming.decoder.is_inside().then(|| now + lane.links.options.frame_timeout);
         Self {
             incoming,
             timer,
@@ -116,7 +151,7 @@ impl<S: Stream, T: Timer> Connection<S, T> {
             received: None,
             outgoing: (lane.preamble.encode().to_vec(), 0),
             preamble_deadline: preamble_deadline.map(|limit| now + limit),
-            reading: None,
+            reading,
             writing: Some(now + lane.links.options.write_timeout),
             throttled: None,
             active: now,
@@ -204,10 +239,10 @@ impl<S: Stream, T: Timer> Connection<S, T> {
                 self.reading = None;
                 self.deliver(packet)?;
             }
-            None if self.incoming.decoder.is_inside() => {
-                self.reading.get_or_insert(now + self.links.options.frame_timeout);
-            }
             None => (),
+        }
+        if self.incoming.decoder.is_inside() {
+            self.reading.get_or_insert(now + self.links.options.frame_timeout);
         }
         let wait = self.links.throttle(self.host(), len);
         if wait > Duration::ZERO {
