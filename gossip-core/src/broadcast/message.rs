@@ -113,6 +113,7 @@ impl Message {
     }
 
     /// The topic.
+    #[cfg_attr(feature = "fast", inline)]
     pub fn topic(&self) -> &[u8] {
         self.parts().0
     }
@@ -123,6 +124,7 @@ impl Message {
     }
 
     /// The payload.
+    #[cfg_attr(feature = "fast", inline)]
     pub fn payload(&self) -> &[u8] {
         self.parts().3
     }
@@ -135,11 +137,13 @@ impl Message {
         }
     }
 
+    #[cfg_attr(feature = "fast", inline)]
     fn header_len(&self) -> usize {
         usize::from(self.topic_len) + usize::from(self.key_len) + usize::from(self.after_len)
     }
 
     /// Splits the body into topic, key, dependencies and payload. The first three are each at most 255 bytes long.
+    #[cfg_attr(feature = "fast", inline)]
     fn parts(&self) -> (&[u8], &[u8], &[u8], &[u8]) {
         let (header, payload) = match &self.body {
             Storage::Joined(both) => both.split_at(self.header_len()),

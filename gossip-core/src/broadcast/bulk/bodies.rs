@@ -97,10 +97,12 @@ impl BodyStore {
         self.all.len() - self.own.len() - self.cached[0].len() - self.cached[1].len()
     }
 
+    #[cfg_attr(feature = "fast", inline)]
     pub(super) fn get(&self, short: ShortId) -> Option<&Body> {
         self.all.get(short).map(|body| &**body)
     }
 
+    #[cfg_attr(feature = "fast", inline)]
     pub(super) fn get_mut(&mut self, short: ShortId) -> Option<&mut Body> {
         self.all.get_mut(short).map(|body| &mut **body)
     }

@@ -327,11 +327,13 @@ impl History {
         self.pushed(index).is_some_and(|(_, acknowledgements, _)| acknowledgements > 0)
     }
 
+    #[cfg_attr(feature = "fast", inline)]
     fn entry(&self, index: HistoryIndex) -> Option<&Entry> {
         self.kept.get(usize::try_from(index.checked_sub(self.front)?).ok()?)
     }
 
     /// Returns a message if its content is stored.
+    #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn get(&self, index: HistoryIndex) -> Option<&Message> {
         match &self.entry(index)?.held {
             StoredMessage::Content(message, _) => Some(message),
@@ -483,6 +485,7 @@ impl History {
         }
     }
 
+    #[cfg_attr(feature = "fast", inline)]
     pub(crate) fn id(&self, index: HistoryIndex) -> Option<MessageId> {
         self.entry(index).map(|kept| kept.held.id())
     }
