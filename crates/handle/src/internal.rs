@@ -8,6 +8,7 @@ use gossip_core::internal::unread::Arrears;
 use gossip_core::{Event, Instant, Peer};
 
 use crate::attached::Attached;
+pub use crate::by_prefix::visit_prefixes;
 pub use crate::deferred::defer_wakeups;
 use crate::events::Events;
 pub use crate::filter::EventFilter;

@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use atomic_waker::AtomicWaker;
@@ -10,9 +10,9 @@ use futures_core::Stream;
 use gossip_core::watch::{MemberState, MemberStateUpdate, MemberStateView};
 use gossip_core::{Event, Peer};
 
+use crate::by_prefix::ByPrefix;
 use crate::coop::Coop;
 use crate::handle::Handle;
-use crate::sweep::Sweeper;
 
 /// # Members with their keys
 impl<P: Peer> Handle<P> {
@@ -37,8 +37,8 @@ impl<P: Peer> Handle<P> {
     /// # Ok(()) }
     /// ```
     pub fn watch_member_states(&self, prefix: impl AsRef<[u8]>) -> MemberStateWatch<P> {
-        let view = MemberStateView::new(prefix);
-        let watcher = self.shared().run(|state, _| state.state_watchers.add(view, state.watchers.members.add()));
+        let prefix = prefix.as_ref();
+        let watcher = self.shared().run(|state, _| state.state_watchers.add(prefix, state.watchers.members.add()));
         MemberStateWatch { handle: self.clone(), coop: self.coop().clone(), watcher }
     }
 
@@ -107,26 +107,25 @@ impl<P> StateWatcher<P> {
 
 /// Passes the changes of keys to all watches of member states.
 pub(crate) struct StateWatchers<P> {
-    watchers: Vec<Weak<StateWatcher<P>>>,
-    sweeper: Sweeper,
+    watchers: ByPrefix<StateWatcher<P>>,
 }
 
 impl<P: Peer> StateWatchers<P> {
     pub(crate) fn new() -> Self {
-        Self { watchers: Vec::new(), sweeper: Sweeper::default() }
+        Self { watchers: ByPrefix::default() }
     }
 
-    fn add(&mut self, view: MemberStateView<P>, waker: Arc<AtomicWaker>) -> Arc<StateWatcher<P>> {
-        self.sweeper.sweep_weak(&mut self.watchers);
-        let watcher = Arc::new(StateWatcher { view: Mutex::new(view), waker });
-        self.watchers.push(Arc::downgrade(&watcher));
+    fn add(&mut self, prefix: &[u8], waker: Arc<AtomicWaker>) -> Arc<StateWatcher<P>> {
+        let watcher = Arc::new(StateWatcher { view: Mutex::new(MemberStateView::new(prefix)), waker });
+        self.watchers.add(prefix, &watcher);
         watcher
     }
 
-    pub(crate) fn handle_event(&self, event: &Event<P>, woken: &mut Vec<Waker>) {
-        if matches!(event, Event::Kv(_) | Event::Lagged(_)) {
-            let concerned = self.watchers.iter().filter_map(Weak::upgrade).filter(|it| it.view().handle_event(event));
-            woken.extend(concerned.filter_map(|watcher| watcher.waker.take()));
-        }
+    pub(crate) fn handle_event(&mut self, event: &Event<P>, woken: &mut Vec<Waker>) {
+        self.watchers.visit_concerned(event, |watcher| {
+            if watcher.view().handle_event(event) {
+                woken.extend(watcher.waker.take());
+            }
+        });
     }
 }
