@@ -19,6 +19,7 @@ use crate::executor::Executor;
 use crate::gauges::Gauges;
 use crate::internal::MeshExt as _;
 use crate::keys::ChangeLog;
+use crate::members::Names;
 use crate::messages::{Intake, Past, Topics};
 use crate::queries;
 use crate::transport::{Address, Link};
@@ -50,6 +51,8 @@ pub(crate) struct Shared<P: Address> {
     /// The work that the member had not handed over when its node ended.
     pub(crate) owed: Mutex<Vec<UnfinishedWork>>,
     pub(crate) seen_at: Mutex<Option<P>>,
+    /// Only locked while the node is locked.
+    pub(crate) names: Mutex<Names>,
     pub(crate) disk: Disk,
     pub(crate) gauges: Gauges,
     pub(crate) changes: OnceLock<Arc<ChangeLog<P>>>,
@@ -116,6 +119,7 @@ impl<P: Address> Shared<P> {
             fault: Mutex::default(),
             owed: Mutex::default(),
             seen_at: Mutex::default(),
+            names: Mutex::default(),
             disk: Disk::new(files),
             changes: OnceLock::new(),
             topics,
