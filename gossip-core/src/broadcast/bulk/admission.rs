@@ -66,7 +66,7 @@ impl<P: Peer> Bulk<P> {
         }
         self.review_zone(cx, is_filtered);
         let stale = published_at.age(cx.now) >= IDLE;
-        let upstream_slot = upstream.map(|(slot, ..)| slot);
+        let upstream_row = upstream.map(|(_, row, _)| row);
         let supplier = upstream.filter(|(slot, _, path)| {
             self.prefers_stream(cx, (*slot, path.round_trip), is_pushed(&manifest) && !is_busy) && !stale
         });
@@ -79,8 +79,8 @@ impl<P: Peer> Bulk<P> {
         let has_turn = is_next && (supplier.is_some() || self.bodies.fetching() < most);
         if !(has_turn && self.reserve(cx, manifest.len as usize)) {
             cx.stats.bulk_refused += 1;
-            let deferred =
-                Deferred { short, message, manifest, progress: cx.now, supplier: upstream_slot, is_stale: stale };
+            let supplier = upstream_row.or_else(|| cx.table.find(message.id.origin));
+            let deferred = Deferred { short, message, manifest, progress: cx.now, supplier, is_stale: stale };
             self.defer(cx, deferred);
             return false;
         }

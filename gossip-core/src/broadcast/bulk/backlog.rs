@@ -3,8 +3,8 @@
 use gossip_collections::BTreeMap;
 
 use crate::broadcast::message::Message;
-use crate::broadcast::overlay::slots::LinkSlot;
 use crate::budget::Budget;
+use crate::membership::MemberIndex;
 use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::Manifest;
@@ -20,11 +20,9 @@ pub(super) struct Deferred {
     pub(super) manifest: Manifest,
     /// When the manifest or the latest part arrived.
     pub(super) progress: Instant,
-    /// The neighbour that sent the manifest, unless it has failed to supply this payload. The payload is streamed from
-    /// there if the link allows it when the download starts.
-    ///
-    /// No other neighbour is asked, because two members that both lack a payload could then wait for each other.
-    pub(super) supplier: Option<LinkSlot>,
+    /// The neighbour that sent the manifest, or else the origin. `None` once a request to stream this payload has
+    /// failed. See [`Bulk::choose_supplier`](super::Bulk::choose_supplier).
+    pub(super) supplier: Option<MemberIndex>,
     /// Whether the payload is old, or its download has stalled. It may then no longer be available anywhere.
     pub(super) is_stale: bool,
 }

@@ -154,7 +154,7 @@ impl<P: Peer> Bulk<P> {
         let mut last = None;
         while let Some(first) = self.backlog.first() {
             let (short, len) = (first.short, first.manifest.len as usize);
-            let supplier = first.supplier.filter(|slot| self.may_order(cx, *slot));
+            let supplier = self.choose_supplier(cx, first);
             let has_turn = match supplier {
                 None => self.bodies.fetching() < MAX_FETCHING,
                 // A link serves its requests in order, so stale payloads must not queue up ahead of future ones.

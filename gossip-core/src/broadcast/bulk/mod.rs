@@ -134,8 +134,8 @@ pub(super) struct Bulk<P> {
     confirmations: Confirmations,
     confirmers: Confirmers,
     /// Payloads whose stream transfer was abandoned, and that must be fetched from partners instead. An entry names the
-    /// supplier if only its link has stalled, so that the payload can still be streamed if it has to wait.
-    abandoned_orders: Vec<(ShortId, Option<LinkSlot>)>,
+    /// supplier if only its link has failed, so that the payload can still be streamed if it has to wait.
+    abandoned_orders: Vec<(ShortId, Option<MemberIndex>)>,
     /// Stored payloads that have failed their checksum. Those that have since been completed are removed lazily.
     corrupt: Vec<ShortId>,
     /// Application messages whose payloads are incomplete or deferred, with the arrival time of each manifest.

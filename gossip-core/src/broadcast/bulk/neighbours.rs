@@ -172,7 +172,7 @@ impl<P: Peer> Bulk<P> {
     /// Clears a link's state so that its slot can be reused.
     pub(in crate::broadcast) fn forget_link(&mut self, slot: LinkSlot) {
         if let Some(neighbour) = self.neighbours.slots.get_mut(usize::from(slot)).and_then(Option::take) {
-            self.abandoned_orders.extend(neighbour.orders.bodies().map(|short| (short, None)));
+            self.abandoned_orders.extend(neighbour.orders.bodies().map(|short| (short, Some(neighbour.row))));
         }
         self.confirmations.forget_link(slot);
     }

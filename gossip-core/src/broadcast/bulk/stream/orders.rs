@@ -103,6 +103,7 @@ impl Orders {
             // process.
             stream.handle_heard();
         }
+        stream.was_near |= self.is_near;
         self.has_received = true;
         self.waits_since = now;
     }
@@ -141,11 +142,26 @@ impl<P: Peer> Bulk<P> {
         (!is_pushed || orders.last.is_some_and(|at| cx.now < at + STREAMING_FOR)) && self.may_order(cx, slot)
     }
 
-    pub(in crate::broadcast::bulk) fn may_order(&self, cx: &Cx<'_, P>, slot: LinkSlot) -> bool {
+    /// Returns a link on which a deferred payload can be streamed now: the one to its supplier, or to its origin.
+    ///
+    /// Both had the manifest before this node. Any other neighbour might be waiting for this node to supply it.
+    pub(in crate::broadcast::bulk) fn choose_supplier(&self, cx: &Cx<'_, P>, deferred: &Deferred) -> Option<LinkSlot> {
+        let link_to = |row| {
+            let (slot, _) = self.neighbours.iter().find(|(_, neighbour)| neighbour.row == row)?;
+            self.may_order(cx, slot).then_some(slot)
+        };
+        let origin = deferred.message.id.origin();
+        link_to(deferred.supplier?)
+            .or_else(|| link_to(cx.table.find(origin.id).filter(|row| cx.table.is_member(*row, origin))?))
+    }
+
+    fn may_order(&self, cx: &Cx<'_, P>, slot: LinkSlot) -> bool {
         self.neighbours.get(slot).is_some_and(|neighbour| {
             let Orders { are_accepted, is_near, .. } = neighbour.orders;
             let has_lane = streams(cx.config) && cx.table.takes_frames(neighbour.row, cx.now);
-            let is_fit = cx.table.stream(neighbour.row).is_none_or(|stream| stream.is_fit_for_payloads(cx.now));
+            let stream = cx.table.stream(neighbour.row);
+            let is_near = is_near || stream.is_some_and(|stream| stream.was_near);
+            let is_fit = stream.is_none_or(|stream| stream.is_fit_for_payloads(cx.now));
             // Avoid streaming on lossy paths. TCP mistakes random loss for congestion, whereas downloads from partners
             // do not.
             are_accepted && is_near && has_lane && is_fit && !cx.table.loss.drops_packets()
@@ -253,13 +269,14 @@ impl<P: Peer> Bulk<P> {
     /// Abandons stream requests that have timed out. Returns whether the link still needs to be monitored.
     pub(in crate::broadcast::bulk) fn review_orders(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) -> bool {
         let Some(neighbour) = self.neighbours.get_mut(slot) else { return false };
-        let (has_lane, orders) = (cx.table.takes_frames(neighbour.row, cx.now), &mut neighbour.orders);
+        let row = neighbour.row;
+        let (has_lane, orders) = (cx.table.takes_frames(row, cx.now), &mut neighbour.orders);
         if orders.open.is_empty() && orders.wanted.is_empty() {
             return false;
         }
         let waits = if orders.has_received { STALL_TIMEOUTS } else { FIRST_FRAME_TIMEOUTS };
         if !has_lane || cx.now >= orders.waits_since + base_timeout(cx) * waits {
-            self.abandoned_orders.extend(orders.bodies().map(|short| (short, Some(slot))));
+            self.abandoned_orders.extend(orders.bodies().map(|short| (short, Some(row))));
             orders.open.clear();
             orders.wanted.clear();
             orders.open_bytes = 0;
