@@ -4,7 +4,9 @@
 
 use core::time::Duration;
 
-use crate::bursts::{all_arrive, burst, linked};
+use gossip_core::broadcast::MessageId;
+
+use crate::bursts::{all_arrive, burst, linked, missing};
 use crate::cluster::{Cluster, is_lost};
 use crate::streamed::{traffic, with_frames};
 
@@ -93,4 +95,41 @@ fn a_backlog_of_old_payloads_is_streamed() {
 #[test]
 fn a_backlog_comes_in_datagrams_if_frames_no_longer_arrive() {
     streamed_percentage(&mut streaming(2), 2000, 1000, |cluster| cluster.lost_frame = |_| true);
+}
+
+/// Starts three nodes with small stores. Node 1 fills its store while it is cut off for long enough to lose its links.
+fn publisher_that_lost_its_links() -> (Cluster, Vec<MessageId>) {
+    let mut cluster = linked(3, 300_000, |config| {
+        with_frames(config);
+        config.membership.suspicion.patience = Duration::from_secs(60);
+    });
+    cluster.run(10);
+    cluster.cut = |from, to| from == 1 || to == 1;
+    let accepted = burst(&mut cluster, 1, 20_000, usize::MAX);
+    cluster.until(20, "the links fail", |cluster| cluster.nodes[&1].neighbours().count() == 0);
+    (cluster, accepted)
+}
+
+/// Tries to publish every 20 ms, and returns whether that succeeds in time.
+fn can_publish_within(cluster: &mut Cluster, seconds: u64) -> bool {
+    (0..50 * seconds).any(|_| {
+        cluster.run_for(Duration::from_millis(20));
+        !burst(cluster, 1, 20_000, 1).is_empty()
+    })
+}
+
+#[test]
+fn a_publisher_resumes_once_all_members_have_the_payloads_that_its_links_did_not_confirm() {
+    let (mut cluster, accepted) = publisher_that_lost_its_links();
+    cluster.cut = |_, _| false;
+    all_arrive(&mut cluster, &accepted, 20);
+    assert!(can_publish_within(&mut cluster, 2));
+}
+
+#[test]
+fn a_publisher_keeps_unconfirmed_payloads_for_a_member_that_does_not_answer() {
+    let (mut cluster, accepted) = publisher_that_lost_its_links();
+    cluster.cut = |from, to| from == 3 || to == 3;
+    cluster.until(20, "node 2 has them", |cluster| missing(cluster, 2, &accepted).0 == 0);
+    assert!(!can_publish_within(&mut cluster, 5));
 }

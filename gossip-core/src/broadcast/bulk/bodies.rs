@@ -244,6 +244,11 @@ impl BodyStore {
         self.active.iter().filter_map(|short| Some((*short, self.get(*short)?)))
     }
 
+    /// Returns the rank and the id of each payload published by this node, oldest first.
+    pub(super) fn own(&self) -> impl Iterator<Item = (u64, ShortId)> {
+        self.own.iter().copied()
+    }
+
     /// Returns the oldest payload published by this node. This node's payloads are evicted in order of publication,
     /// because a member that requests one may be missing all later ones too.
     pub(super) fn oldest_own(&self) -> Option<(ShortId, &Body)> {

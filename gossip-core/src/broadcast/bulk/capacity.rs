@@ -40,6 +40,9 @@ impl<P: Peer> Bulk<P> {
     /// Frees space for a payload that this node publishes. On failure, returns the delay before retrying.
     pub(in crate::broadcast) fn reserve_own(&mut self, cx: &mut Cx<'_, P>, len: usize) -> Result<(), Duration> {
         let max = cx.config.broadcast.bulk_bytes;
+        if !self.bodies.has_own_capacity(max) || !self.bodies.has_capacity(len, max) {
+            self.verify_doubtful(cx);
+        }
         self.query_confirmers(cx);
         while !self.bodies.has_own_capacity(max) {
             let oldest = self.unused_own(cx).ok_or_else(|| self.own_retry_after())?;
@@ -59,7 +62,9 @@ impl<P: Peer> Bulk<P> {
 
     /// Estimates how long it will take until this node's oldest payload can be evicted.
     fn own_retry_after(&self) -> Duration {
-        let is_soon = |(short, body): (ShortId, &Body)| body.is_confirmed || self.confirmations.is_awaited(short);
+        let is_soon = |(short, body): (ShortId, &Body)| {
+            body.is_confirmed || self.confirmations.is_awaited(short) || self.confirmers.is_verifying(body.rank, short)
+        };
         if self.bodies.oldest_own().is_some_and(is_soon) { RETRY_AFTER } else { IDLE }
     }
 

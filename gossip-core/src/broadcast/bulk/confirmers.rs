@@ -3,6 +3,9 @@
 //! Confirmations along the tree do not cover members that have just joined or have lost their neighbours. For a while
 //! after each membership change, the origin therefore also queries some members directly, the *confirmers*. In a small
 //! cluster it queries every member, and in a large one only those whose membership changed most recently.
+//!
+//! If a link has failed, the tree cannot confirm the payloads that were in flight. When those keep the origin from
+//! publishing, it *verifies* them: in a small cluster in which no member is down, it queries every member.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,7 +15,7 @@ use gossip_collections::{BTreeSet, SmallVec};
 use super::capacity::{IDLE, base_timeout};
 use super::{Bulk, Intent};
 use crate::identity::Identity;
-use crate::membership::{MemberIndex, Table};
+use crate::membership::{self, MemberIndex, Table};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::time::Instant;
@@ -42,6 +45,10 @@ pub(super) struct Confirmers {
     /// The hash of the member table when this node last published a payload, used to detect membership changes.
     fingerprint: Option<u32>,
     settled_at: Instant,
+    /// The payloads that count as confirmed once no member in `all` has yet to confirm them.
+    verifying: BTreeSet<(u64, ShortId)>,
+    /// The earliest time at which to verify more payloads.
+    verify_at: Instant,
 }
 
 impl Confirmers {
@@ -64,18 +71,33 @@ impl Confirmers {
         self.all.iter().any(|confirmer| confirmer.awaited.contains(&(rank, short)))
     }
 
+    pub(super) fn is_verifying(&self, rank: u64, short: ShortId) -> bool {
+        self.verifying.contains(&(rank, short))
+    }
+
     pub(super) fn forget(&mut self, rank: u64, short: ShortId) {
         self.all.iter_mut().for_each(|confirmer| _ = confirmer.awaited.remove(&(rank, short)));
+        self.verifying.remove(&(rank, short));
+    }
+
+    /// Removes the members that are no longer live. They may lack the payloads that are being verified.
+    fn drop_departed<P: Peer>(&mut self, table: &Table<P>) {
+        let before = self.all.len();
+        self.all.retain(|confirmer| table.is_member(confirmer.row, confirmer.member));
+        if self.all.len() < before {
+            self.verifying = BTreeSet::new();
+        }
     }
 
     fn choose<P: Peer>(&mut self, table: &Table<P>, now: Instant) {
-        self.all.retain(|confirmer| table.is_member(confirmer.row, confirmer.member));
+        self.drop_departed(table);
         for row in table.all_or_newest(MAX_CONFIRMERS) {
             if self.find(row).is_some() {
                 continue;
             }
             if self.all.len() == MAX_CONFIRMERS {
                 self.all.remove(0);
+                self.verifying = BTreeSet::new();
             }
             self.all.push(Confirmer { row, member: table.row(row).member, awaited: BTreeSet::new(), ask_at: now });
         }
@@ -94,16 +116,44 @@ impl<P: Peer> Bulk<P> {
             && self.confirmers.all.iter().any(|confirmer| !confirmer.awaited.is_empty())
     }
 
-    /// Queues the queries that are due. Payloads older than [`IDLE`] are left out, because by then a member that needs
-    /// one sends its own reminders to this node.
+    /// Starts to verify this node's payloads that the tree has failed to confirm, if the oldest payload is one of them.
+    pub(super) fn verify_doubtful(&mut self, cx: &Cx<'_, P>) {
+        if cx.now < self.confirmers.verify_at {
+            return;
+        }
+        self.confirmers.verify_at = cx.now + base_timeout(cx);
+
+        let is_doubtful = |short| !self.is_confirmed(short) && !self.confirmations.is_awaited(short);
+        let can_ask_all = || {
+            (2..=MAX_CONFIRMERS + 1).contains(&cx.table.live().len())
+                && cx.table.rows().all(|row| row.status != membership::Status::Down)
+        };
+        if !self.bodies.oldest_own().is_some_and(|(short, _)| is_doubtful(short)) || !can_ask_all() {
+            return;
+        }
+
+        let doubtful: Vec<(u64, ShortId)> = self.bodies.own().filter(|(_, short)| is_doubtful(*short)).collect();
+        self.confirmers.choose(cx.table, cx.now);
+        for entry in doubtful {
+            if self.confirmers.verifying.insert(entry) {
+                self.confirmers.all.iter_mut().for_each(|confirmer| _ = confirmer.awaited.insert(entry));
+            }
+        }
+    }
+
+    /// Queues the queries that are due. Unless they are being verified, payloads older than [`IDLE`] are left out,
+    /// because by then a member that needs one sends its own reminders to this node.
     pub(super) fn query_confirmers(&mut self, cx: &mut Cx<'_, P>) {
-        self.confirmers.all.retain(|confirmer| cx.table.is_member(confirmer.row, confirmer.member));
+        self.confirmers.drop_departed(cx.table);
         if !self.awaits_confirmers(cx) {
             return;
         }
         for confirmer in &mut self.confirmers.all {
-            let is_old = |short| self.bodies.get(short).is_none_or(|body| cx.now >= body.progress + IDLE);
-            while let Some(old) = confirmer.awaited.first().copied().filter(|(_, short)| is_old(*short)) {
+            let is_old = |entry: &(u64, ShortId)| {
+                !self.confirmers.verifying.contains(entry)
+                    && self.bodies.get(entry.1).is_none_or(|body| cx.now >= body.progress + IDLE)
+            };
+            while let Some(old) = confirmer.awaited.first().copied().filter(is_old) {
                 confirmer.awaited.remove(&old);
             }
             if !confirmer.awaited.is_empty() && cx.now >= confirmer.ask_at {
@@ -128,12 +178,17 @@ impl<P: Peer> Bulk<P> {
         row: MemberIndex,
         payloads: impl Iterator<Item = ShortId>,
     ) {
-        let Some(confirmer) = self.confirmers.find(row).filter(|confirmer| !confirmer.awaited.is_empty()) else {
-            return;
-        };
         for short in payloads {
-            if self.bodies.get(short).is_some_and(|body| confirmer.awaited.remove(&(body.rank, short))) {
-                confirmer.ask_at = now;
+            let confirmer = self.confirmers.find(row).filter(|confirmer| !confirmer.awaited.is_empty());
+            let Some(confirmer) = confirmer else { return };
+            let Some(rank) = self.bodies.get(short).map(|body| body.rank) else { continue };
+            if !confirmer.awaited.remove(&(rank, short)) {
+                continue;
+            }
+
+            confirmer.ask_at = now;
+            if !self.confirmers.is_unconfirmed(rank, short) && self.confirmers.verifying.remove(&(rank, short)) {
+                self.bodies.confirm(now, short);
             }
         }
     }
