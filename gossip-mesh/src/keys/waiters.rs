@@ -1,10 +1,10 @@
 //! Indexes waiting key watchers by prefix, so that a change costs nothing for watchers of other keys.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::task::{Poll, Waker};
 
 use gossip_core::kv::Scope;
+use gossip_handle::internal::visit_prefixes;
 
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
@@ -49,14 +49,7 @@ impl Waiters {
 
     /// Wakes the readers of a key. `revision` is the one before its change.
     pub(super) fn wake(&mut self, scope: Scope, key: &[u8], revision: u64, woken: &mut Vec<Waker>) {
-        // A prefix of the key sorts before the key, and is also a prefix of each entry between the two.
-        let mut end = Bound::Included(key);
-        while let Some((prefix, readers)) = self.by_prefix.range_mut::<[u8], _>((Bound::Unbounded, end)).next_back() {
-            let common = prefix.iter().zip(key).take_while(|(a, b)| a == b).count();
-            if common < prefix.len() {
-                end = Bound::Included(&key[..common]);
-                continue;
-            }
+        visit_prefixes(&mut self.by_prefix, key, |readers| {
             readers.retain(|id, wanted| {
                 let is_concerned = wanted.is_none_or(|wanted| wanted == scope);
                 if is_concerned {
@@ -64,8 +57,7 @@ impl Waiters {
                 }
                 !is_concerned
             });
-            end = Bound::Excluded(&key[..common]);
-        }
+        });
     }
 
     pub(super) fn wake_all(&mut self, revision: u64, woken: &mut Vec<Waker>) {

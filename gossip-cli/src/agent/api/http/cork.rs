@@ -8,6 +8,7 @@ use std::pin::{Pin, pin};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
+use gossip_handle::internal::defer_wakeups;
 use tokio::io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf};
 
 /// A reference to it is a stream, which has to be used within [`Cork::run`].
@@ -28,7 +29,8 @@ impl<S: AsyncWrite + Unpin> Cork<S> {
     pub(super) async fn run<T>(&self, user: impl Future<Output = T>) -> io::Result<T> {
         let mut user = pin!(user);
         let output = poll_fn(|cx| {
-            let output = user.as_mut().poll(cx);
+            // The messages and writes of pipelined requests share packets, as their responses share a system call.
+            let output = defer_wakeups(|| user.as_mut().poll(cx));
             match self.poll_due_flush(cx) {
                 Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
                 _ => output.map(Ok),
