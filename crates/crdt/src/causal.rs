@@ -23,7 +23,9 @@ impl<W: Writer, V: Value<W>> Causal<W, V> {
     /// Changes the value as `writer` and returns the result of `change`. None if the writer has no dots left.
     pub fn write<R>(&mut self, writer: W, change: impl FnOnce(&mut V, &mut DotAllocator<'_, W>) -> R) -> Option<R> {
         let mut allocator = DotAllocator::new(writer, &mut self.context)?;
-        Some(change(&mut self.value, &mut allocator))
+        let result = change(&mut self.value, &mut allocator);
+        self.value.tidy();
+        Some(result)
     }
 
     /// Merges the state of another replica, or a delta.

@@ -33,6 +33,10 @@ pub trait Value<W: Writer>: Clone + Codec + Debug + Default + PartialEq {
     /// totals.
     fn reset(&mut self, allocator: &mut DotAllocator<'_, W>);
 
+    /// Restores the canonical form after a change, which may have left empty parts that no replica would decode. Every
+    /// container calls this on the value that it lets a closure change.
+    fn tidy(&mut self) {}
+
     /// Whether anything was written since the last reset seen here.
     fn is_written(&self) -> bool {
         !self.is_empty()
@@ -44,9 +48,6 @@ pub trait Value<W: Writer>: Clone + Codec + Debug + Default + PartialEq {
         self.dots(&mut |_, _| is_empty = false);
         is_empty
     }
-
-    /// Removes the parts that a change has left empty. A map calls this after each change of a value.
-    fn tidy(&mut self) {}
 
     /// Whether `known` contains all dots of the value.
     fn covered_by(&self, known: &Context<W>) -> bool {

@@ -29,7 +29,6 @@ impl Tried for Content<u64, u64> {
             3 => self.strict_flag().change(pen, what, with / 5),
             _ => self.map().update(pen, with / 5, |inner, pen| inner.set().change(pen, what, with / 5)),
         }
-        self.tidy();
     }
 }
 

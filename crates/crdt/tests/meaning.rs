@@ -3,8 +3,8 @@
 #![cfg(feature = "values")]
 
 use gossip_crdt::{
-    AddWinsSet, Causal, Counter, DisableWinsFlag, EnableWinsFlag, Max, Min, OrMap, Register, RemoveWinsSet, Sketch,
-    Stamp, Value,
+    AddWinsSet, Causal, Codec as _, Content, Counter, DisableWinsFlag, EnableWinsFlag, Max, Min, OrMap, Register,
+    RemoveWinsSet, Sketch, Stamp, Value,
 };
 
 type Writer = u64;
@@ -160,4 +160,22 @@ fn a_sketch_forgets_what_was_recorded_before_its_reset() {
     both[1].write(FIRST, |sketch, pen| sketch.record(pen, 10, 3));
     meet(&mut both);
     assert_eq!((both[0].value().count(), both[0].value().quantile(1_000_000)), (3, Some(10)));
+}
+
+#[test]
+fn a_field_stays_decodable_when_one_of_its_kinds_becomes_empty() {
+    const FIELD: u64 = 7;
+    let mut replica = Causal::<Writer, Content<Writer, u64>>::new();
+    replica.write(ANN, |content, pen| {
+        content.map().update(pen, FIELD, |field, pen| {
+            field.counter().add(pen, 5);
+            field.set().add(pen, 1);
+        });
+    });
+    replica.write(ANN, |content, pen| content.map().update(pen, FIELD, |field, _| field.set().remove(&1)));
+
+    let decoded = Causal::<Writer, Content<Writer, u64>>::from_bytes(&replica.to_bytes());
+    assert_eq!(decoded.as_ref(), Ok(&replica));
+    let mut field = replica.value().clone().map().get(&FIELD).expect("the counter is left").clone();
+    assert_eq!(field.counter().get(), 5);
 }
