@@ -33,3 +33,10 @@ pub fn run(seed: u64, hazards: Hazards) -> Outcome {
     history.play();
     history.finish()
 }
+
+/// Like [`run`], but each step has its own seed, so that a fuzzer can change one step without changing the others.
+pub fn run_steps(seed: u64, hazards: Hazards, steps: &[u64]) -> Outcome {
+    let mut history = script::History::new(seed, hazards);
+    history.play_steps(steps);
+    history.finish()
+}
