@@ -117,6 +117,23 @@ fn a_join_costs_the_same_with_large_sets_as_with_small_ones() {
 }
 
 #[test]
+fn a_join_completes_although_the_sets_were_written_in_random_order() {
+    for has_stream in [true, false] {
+        let mut config = Config::lan();
+        config.transport.stream = config.transport.stream.filter(|_| has_stream);
+        let mut cluster = Cluster::joined(1, &config);
+        let mut rng = fastrand::Rng::with_seed(1);
+        for number in 0..5000 {
+            write(&mut cluster, 1, &format!("s{}", rng.u8(..40)), ADD, [number].into_iter());
+        }
+        cluster.run(1);
+        cluster.start(2, 1, config);
+        cluster.with(2, |node, now| node.join(now, 1)).unwrap();
+        cluster.until(20, "the new member has all sets", Cluster::is_same);
+    }
+}
+
+#[test]
 fn a_rejected_change_leaves_a_large_set_as_it_was() {
     let mut cluster = Cluster::joined(2, &Config::lan());
     write(&mut cluster, 1, "k", ADD, 0..500);
