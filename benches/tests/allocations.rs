@@ -226,22 +226,21 @@ fn once<'b, W>(
     }
 }
 
-/// The one copy lets a rejected write leave the key unchanged.
 #[test]
-fn updating_and_broadcasting_a_large_set_copies_it_once() {
-    let mut known = Known::new(SIZE);
-    let mut add = |elements: Range<u32>| {
-        let written = known.node.kv_mut(known.now).update(Scope::Shared, b"set", |content, pen| {
-            elements.for_each(|element| content.set().add(pen, element.to_be_bytes()[..].into()));
-        });
-        written.unwrap();
-        known.pass(Duration::from_millis(100));
-        known.answer();
+fn updating_and_broadcasting_a_large_set_does_not_copy_it() {
+    let allocated = |len: u32| {
+        let mut known = Known::new(SIZE);
+        let mut add = |elements: Range<u32>| {
+            let written = known.node.kv_mut(known.now).update(Scope::Shared, b"set", |content, pen| {
+                elements.for_each(|element| content.set().add(pen, element.to_be_bytes()[..].into()));
+            });
+            written.unwrap();
+            known.pass(Duration::from_millis(100));
+            known.answer();
+        };
+        add(0..len);
+        allocation_counter::measure(|| add(7..8)).bytes_total
     };
-    add(0..1500);
-    let update = allocation_counter::measure(|| add(7..8)).count_total;
-
-    let content = known.node.kv().content(Scope::Shared, b"set");
-    let copy = allocation_counter::measure(|| drop(std::hint::black_box(content.clone()))).count_total;
-    assert!(update < 2 * copy, "an update makes {update} allocations, and a copy {copy}");
+    let (small, large) = (allocated(150), allocated(1500));
+    assert!(large < 2 * small, "an update allocates {small} bytes among 150 elements, and {large} among 1 500");
 }

@@ -289,7 +289,7 @@ fn a_full_disk_refuses_writes_answers_reads_and_recovers() {
     while file.write_all(&[1; 4096]).is_ok() {}
     drop(file);
     for args in [&["set", "after", "2"][..], &["set", "--own", "after", "2"], &["delete", "before"]] {
-        agent.run(args).refused(1, &["nothing was written", "is full", "make room", "reads go on"]);
+        agent.run(args).refused(1, &["nothing was written", "is full", "free space", "reads go on"]);
     }
     let disk = agent.info()["disk"].clone();
     assert!(
