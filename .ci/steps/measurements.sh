@@ -47,6 +47,11 @@ benchmarks_speed() {
     example sealing_join
 }
 
+# INTERFACES='mesh: lock' chooses the rows whose names contain that text.
+benchmarks_interfaces() {
+    cargo test --locked --workspace --bench interfaces -- "${INTERFACES:-}"
+}
+
 benchmarks_reconcile() {
     if $long; then
         cargo bench --locked -p gossip-benches --features peers --bench reconcile -- --warm-up-time 0.3 --measurement-time 1
