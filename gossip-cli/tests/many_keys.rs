@@ -63,11 +63,14 @@ fn list_says_where_it_continues() {
     import(&agent, "", 3);
     let first = agent.run(&["list", "--limit", "2"]).ok();
     assert_eq!(first.stdout, "00000\tv\n00001\tv\n");
-    assert!(first.stderr.contains(r#"--after "00001""#), "{}", first.stderr);
+    assert!(first.stderr.contains("--after=00001"), "{}", first.stderr);
     assert_eq!(agent.ask(&["list", "--limit", "2"])["next"], "00001");
 
     let last = agent.run(&["list", "--limit", "2", "--after", "00001"]).ok();
     assert_eq!((last.stdout.as_str(), last.stderr.as_str()), ("00002\tv\n", ""));
+    agent.run(&["set", "$HOME", "v"]).ok();
+    let unquotable = agent.run(&["list", "--limit", "1"]).ok();
+    assert!(unquotable.stderr.contains("`next`") && !unquotable.stderr.contains("HOME"), "{}", unquotable.stderr);
     agent.run(&["list", "--after", "@//x"]).refused(2, &["must be a key"]);
 }
 

@@ -95,7 +95,16 @@ pub(super) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<
     }
     out.flush()?;
     if let Some(next) = entries.next_page {
-        output::note(&format!("more keys follow; continue with --after {next:?}"));
+        output::note(&how_to_continue(&next));
     }
     Ok(())
+}
+
+/// Names the position only if every shell passes it on unchanged. A changed one would skip or repeat keys.
+fn how_to_continue(next: &str) -> String {
+    if next.chars().all(|c| c.is_alphanumeric() || "/._-:@".contains(c)) {
+        format!("more keys follow; continue with --after={next}")
+    } else {
+        "more keys follow; with --json, the field `next` has the value for --after".into()
+    }
 }
