@@ -149,6 +149,20 @@ fn a_rejected_change_leaves_a_large_set_as_it_was() {
     assert!(cluster.is_same());
 }
 
+#[test]
+fn a_set_that_has_merged_beyond_the_limit_can_shrink_but_not_grow() {
+    let mut cluster = Cluster::joined(2, &Config::lan());
+    write(&mut cluster, 1, "k", ADD, 0..1500);
+    write(&mut cluster, 2, "k", ADD, 1500..3000);
+    settle(&mut cluster);
+
+    let added = cluster.with(1, |node, now| node.kv_mut(now).update(SHARED, "k", |it, pen| ADD(it, pen, 3000)));
+    assert!(matches!(added, Err(KvError::TooLarge { .. })));
+    write(&mut cluster, 1, "k", REMOVE, [7].into_iter());
+    settle(&mut cluster);
+    assert_eq!(cluster.nodes[&2].kv().content(SHARED, "k").unwrap().set().iter().count(), 2999);
+}
+
 /// Members 1 to 3 update their stores change by change. Member 4 joins later, and indexes each whole value once.
 #[test]
 fn stores_that_followed_each_change_equal_one_that_received_the_result() {
