@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds the fuzz targets for ClusterFuzzLite and OSS-Fuzz, and puts each one into $OUT with its corpus and dictionary.
+# Builds the fuzz targets for ClusterFuzzLite and OSS-Fuzz, and puts each one into $OUT with its corpus, dictionary
+# and flags.
 # It runs in the root of the repository, with a nightly compiler and cargo-fuzz.
 set -euo pipefail
 source fuzz/common.sh
@@ -19,5 +20,5 @@ for target in "${targets[@]}"; do
     unpack "$target" "$inputs/$target"
     zip -qj "$OUT/${target}_seed_corpus.zip" "$inputs/$target"/*
     [ ! -f "fuzz/dictionaries/$target.dict" ] || cp "fuzz/dictionaries/$target.dict" "$OUT/"
-    printf '[libfuzzer]\nlen_control = 0\nmax_len = 2048\n' > "$OUT/$target.options"
+    { echo '[libfuzzer]'; flags_of "$target" | sed 's/^-//; s/=/ = /'; } > "$OUT/$target.options"
 done

@@ -27,7 +27,25 @@ choose_targets() {
     targets=()
     while read -r target; do
         targets+=("$target")
+        grep -q "^$target " fuzz/targets.txt || fail 1 "the target $target has no row in fuzz/targets.txt"
     done < <(printf '%s\n' "${@:-$known}" | awk '!seen[$0]++')
+}
+
+# Prints libFuzzer's flags for a target, one on each line. Those in its row of the table replace the defaults.
+flags_of() {
+    { echo "$1 -len_control=0 -entropic=0 -timeout=10"; cat fuzz/targets.txt; } | awk -v target="$1" '
+        $1 == target { for (i = 2; i <= NF; i++) { split($i, flag, "="); values[flag[1]] = flag[2] } }
+        END { for (name in values) print name "=" values[name] }' | sort
+}
+
+# Sets the array `options` to the arguments with which a target is fuzzed.
+choose_options() {
+    local flag
+    options=()
+    while read -r flag; do
+        options+=("$flag")
+    done < <(flags_of "$1")
+    [ ! -f "fuzz/dictionaries/$1.dict" ] || options+=(-dict="fuzz/dictionaries/$1.dict")
 }
 
 # Writes each input of a packed corpus as a file. Takes the corpus and the folder.

@@ -26,9 +26,9 @@ pack() {
 }
 
 minimise() {
-    local found=fuzz/found/$1 kept=fuzz/found/$1.kept counters=0
+    local found=fuzz/found/$1 kept=fuzz/found/$1.kept counters=0 options
     # A leak has no edge of its own. It shows in the inputs that repeat an edge many times.
-    [ "$1" != cluster ] || counters=1
+    [ "$1" != soak ] || counters=1
     rm -rf "$kept"
     mkdir -p "$found"
     # cargo-fuzz leaves its inputs among the findings.
@@ -36,7 +36,8 @@ minimise() {
     unpack "$1" "$kept"
     move_unnamed "$kept" "$found"
 
-    "$programs/$1" -set_cover_merge=1 -use_counters=$counters -timeout=10 -artifact_prefix="$found." \
+    choose_options "$1"
+    "$programs/$1" "${options[@]}" -set_cover_merge=1 -use_counters=$counters -artifact_prefix="$found." \
         "$kept" "$found" > "$found.merge.log" 2>&1 ||
         fail 1 "the merge of $1 failed, and its corpus is unchanged: see $found.merge.log"
 
@@ -51,6 +52,6 @@ build_guided
 for target in "${targets[@]}"; do
     [ -x "$programs/$target" ] || fail 1 "the target $target does not build"
 done
-export -f fail minimise move_unnamed pack unpack unpack_file
+export -f choose_options fail flags_of minimise move_unnamed pack unpack unpack_file
 export programs
 printf '%s\n' "${targets[@]}" | xargs -P "$(getconf _NPROCESSORS_ONLN)" -n 1 "$BASH" -o pipefail -ec 'minimise "$@"' minimise
