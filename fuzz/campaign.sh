@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Runs every fuzz target for a while, and prints a table of executions, coverage and findings.
+# Replays each fuzz target's corpus, then tries new inputs for a while, and prints a table of the results.
 #   fuzz/campaign.sh [--json] [--fresh] [SECONDS [TARGET...]]     60 seconds for each of all targets
 #     --json    prints a JSON object for each target
 #     --fresh   begins with random inputs, and ignores the corpora
 # FUZZ_JOBS processes run side by side, by default one for each processor.
-# Exit codes: 0, nothing was found. 1, a target crashed, hung or did not build. 2, wrong usage. 3, a tool is missing.
-# 130, it was interrupted.
+# Exit codes: 0, nothing was found. 1, a target crashed, hung, did not build or tried no new input. 2, wrong usage.
+# 3, a tool is missing. 130, it was interrupted.
 # Findings are in fuzz/artifacts. Logs and new inputs are in fuzz/found. Neither folder is committed.
 # shellcheck disable=SC2329 # xargs calls the exported functions.
 set -euo pipefail
@@ -37,6 +37,9 @@ choose_targets "$@"
 
 # A process ends after this many findings. More of them usually have the same cause.
 max_findings=5
+# The interval at which a process is checked, in seconds.
+tick=0.25
+ticks_per_second=4
 # Everything of this campaign: a log for each process, and a list of findings for each target.
 logs=fuzz/found/logs/$(date +%Y%m%d-%H%M%S)-$$
 
@@ -60,27 +63,43 @@ prepare() {
     fi
 }
 
-# Runs one process of a target until its time is over. It starts again after a finding.
+# Runs one process of a target until it has searched for the campaign's time. It starts again after a finding.
 fuzz() {
-    local target=$1 end=$((SECONDS + seconds)) findings=0 finding log
-    local options=(-len_control=0 -entropic=0 -timeout=10 -print_final_stats=1 -artifact_prefix="fuzz/artifacts/$1/")
-    case $target in
-        # A few bytes make a step of a cluster, and each run repeats its edges another number of times.
-        aggregates | liar | member | payloads | queries | seats | tasks) options+=(-max_len=384 -use_counters=0) ;;
-        cluster | handlers | node | secure) options+=(-max_len=512 -use_counters=0) ;;
-        hints) options+=(-max_len=256) ;;
-        *) options+=(-max_len=2048) ;;
-    esac
-    [ ! -f "fuzz/dictionaries/$target.dict" ] || options+=(-dict="fuzz/dictionaries/$target.dict")
+    local target=$1 ticks=0 findings=0 finding log options
+    choose_options "$target"
+    options+=(-print_final_stats=1 -artifact_prefix="fuzz/artifacts/$target/")
     # A log may hold any bytes, which BSD's sed and tr refuse in other locales.
     export LC_ALL=C
     printf 'fuzzing %s for %d s\n' "$target" "$seconds" >&2
-    while ((SECONDS < end && findings++ < max_findings)); do
+    while ((ticks < seconds * ticks_per_second && findings++ < max_findings)); do
         log=$logs/$target.$2-$findings.log
-        "$programs/$target" "${options[@]}" -max_total_time=$((end - SECONDS)) "$(inputs "$target")" > "$log" 2>&1 && break
+        : > "$log"
+        "$programs/$target" "${options[@]}" "$(inputs "$target")" > "$log" 2>&1 &
+        supervise $! "$log" && break
         finding=$(sed -n 's/.*Test unit written to //p' "$log" | tail -n 1)
-        note_finding "$target" "${finding:-$log}" "$log" $((seconds + SECONDS - end))
+        note_finding "$target" "${finding:-$log}" "$log" $((ticks / ticks_per_second))
     done
+}
+
+# Stops a fuzzer when the time is over, and returns its exit code. Takes its process id and its log. Adds the time of its
+# search to `ticks`. libFuzzer's own limit would include the replay of the corpus, which may take longer than that.
+supervise() {
+    local start
+    while kill -0 "$1" 2> /dev/null && ! grep -aq '^#[0-9]*.INITED' "$2"; do
+        sleep "$tick"
+    done
+
+    start=$SECONDS
+    while kill -0 "$1" 2> /dev/null && ((ticks < seconds * ticks_per_second)); do
+        sleep "$tick"
+        ticks=$((ticks + 1))
+        # A signal may end this shell at any time.
+        echo $((SECONDS - start)) >> "$2.seconds"
+    done
+
+    # The fuzzer finishes its current input, and prints its figures.
+    kill -USR1 "$1" 2> /dev/null
+    wait "$1" 2> /dev/null
 }
 
 # Shortens the input of a finding, and lists it with its cause. Takes the target, the input, the log and the time.
@@ -102,32 +121,48 @@ note_finding() {
     printf '%s: after %d s: %s\n' "$2" "$4" "${cause:0:300}" | tee -a "$logs/$1.findings" >&2
 }
 
-# Prints the executions, the executions a second in one process, and the edges from the logs of a target.
+# Prints the figures of a target from its logs: all executions, those after the replay, their number per second in one
+# process, and the edges.
 figures() {
-    cat "$logs/$1".*.log 2> /dev/null | LC_ALL=C awk '
-        /^stat::number_of_executed_units/ { executions += $2 }
-        /^stat::average_exec_per_sec/ { if ($2 > 0) { rates += $2; runs++ } }
-        /^#[0-9]+.* cov: / { for (i = 1; i < NF; i++) if ($i == "cov:" && $(i + 1) > edges) edges = $(i + 1) }
-        END { printf "%d %d %d\n", executions, runs ? rates / runs : 0, edges }' || true
+    local log
+    for log in "$logs/$1".*.log; do
+        cat "$log" 2> /dev/null || true
+        printf '\nend-of-log %s\n' "$(tail -n 1 "$log.seconds" 2> /dev/null)"
+    done | LC_ALL=C awk '
+        /^#[0-9]+\t/ { runs = substr($1, 2) + 0 }
+        /^#[0-9]+\tINITED/ { replayed = runs }
+        /^#[0-9]+\t.* cov: / { for (i = 1; i < NF; i++) if ($i == "cov:" && $(i + 1) > edges) edges = $(i + 1) }
+        /^stat::number_of_executed_units/ { runs = $2 }
+        /^end-of-log/ { all += runs; if (replayed) new += runs - replayed; seconds += $2; runs = replayed = 0 }
+        END { printf "%d %d %d %d\n", all, new, new / (seconds ? seconds : 1), edges }'
 }
 
 report() {
-    local target executions rate edges findings result format='| %-10s | %11s | %8s | %6s | %8s | %-9s |\n'
+    local target executions new rate edges findings result
+    local format='| %-11s | %11s | %11s | %10s | %6s | %8s | %-12s |\n'
     # shellcheck disable=SC2059
-    $json || printf "\n$format|---|--:|--:|--:|--:|---|\n" target executions 'a second' edges findings result
+    $json || printf "\n$format|---|--:|--:|--:|--:|--:|---|\n" target executions new 'per second' edges findings result
     for target in "${targets[@]}"; do
-        read -r executions rate edges < <(figures "$target")
+        read -r executions new rate edges < <(figures "$target")
         findings=$(LC_ALL=C cut -d: -f1 "$logs/$target.findings" | sort -u | wc -l | tr -d ' ')
-        result=ok
-        ((executions > 0 || exit_code == 0)) || result='not run'
-        ((findings == 0)) || result=crash
-        [ -x "$programs/$target" ] || result='not built'
+        if [ ! -x "$programs/$target" ]; then
+            result='not built'
+        elif ((findings > 0)); then
+            result=crash
+        elif ((new > 0)); then
+            result=ok
+        elif ((exit_code == 0)); then
+            result='no new input'
+        else
+            result='not run'
+        fi
+
         if $json; then
-            printf '{"target":"%s","seconds":%d,"executions":%d,"per_second":%d,"edges":%d,"findings":%d,"result":"%s"}\n' \
-                "$target" "$seconds" "$executions" "$rate" "$edges" "$findings" "$result"
+            printf '{"target":"%s","seconds":%d,"executions":%d,"new_executions":%d,' "$target" "$seconds" "$executions" "$new"
+            printf '"per_second":%d,"edges":%d,"findings":%d,"result":"%s"}\n' "$rate" "$edges" "$findings" "$result"
         else
             # shellcheck disable=SC2059
-            printf "$format" "$target" "$executions" "$rate" "$edges" "$findings" "$result"
+            printf "$format" "$target" "$executions" "$new" "$rate" "$edges" "$findings" "$result"
         fi
         [[ $result == ok || $result == 'not run' ]] || has_failed=true
     done
@@ -143,9 +178,9 @@ done
 
 # Some targets get a second process, so that no processor idles in the last round.
 processes=$(((${#built[@]} + jobs - 1) / jobs * jobs))
-printf '%d targets, about %d s\n' "${#built[@]}" $((processes * seconds / jobs)) >&2
-export -f fuzz inputs note_finding
-export fresh logs max_findings programs seconds
+printf '%d targets, about %d s plus the replays\n' "${#built[@]}" $((processes * seconds / jobs)) >&2
+export -f choose_options flags_of fuzz inputs note_finding supervise
+export fresh logs max_findings programs seconds tick ticks_per_second
 for ((number = 0; number < processes; number++)); do
     printf '%s %d\n' "${built[number % ${#built[@]}]}" "$number"
 done > "$logs/plan"
