@@ -40,6 +40,8 @@ pub(crate) struct Network<H> {
     pub(crate) now: Instant,
     /// This host neither sends nor receives.
     pub(crate) isolated: Option<usize>,
+    /// Whether the input has made a packet get lost.
+    pub(crate) has_lost: bool,
     packets: VecDeque<Packet>,
     buffer: Vec<u8>,
 }
@@ -79,7 +81,7 @@ pub(crate) fn identity(at: usize) -> Identity {
 
 impl<H: Host> Network<H> {
     pub(crate) fn new(hosts: Vec<H>) -> Self {
-        Self { hosts, now: START, isolated: None, packets: VecDeque::new(), buffer: vec![0; FRAME] }
+        Self { hosts, now: START, isolated: None, has_lost: false, packets: VecDeque::new(), buffer: vec![0; FRAME] }
     }
 
     /// Lets the input wait, isolate a host, end the isolation, or lose a packet.
@@ -87,7 +89,7 @@ impl<H: Host> Network<H> {
         match input.below(8) {
             0 => self.isolated = Some(input.below(self.hosts.len())),
             1 => self.isolated = None,
-            2 => _ = self.packets.remove(input.below(8)),
+            2 => self.has_lost |= self.packets.remove(input.below(8)).is_some(),
             3..6 => self.run(DELAY * u32::from(input.byte() % 32)),
             _ => self.run(DELAY * 16 * u32::from(input.byte())),
         }
@@ -118,6 +120,10 @@ impl<H: Host> Network<H> {
             lane,
             bytes: self.buffer[..len].to_vec(),
         });
+    }
+
+    pub(crate) fn in_flight(&self) -> impl Iterator<Item = &[u8]> {
+        self.packets.iter().map(|packet| &packet.bytes[..])
     }
 
     pub(crate) fn run(&mut self, time: Duration) {
@@ -151,6 +157,8 @@ impl<H: Host> Network<H> {
             if to < self.hosts.len() && self.isolated.is_none_or(|host| host != from && host != to) {
                 _ = self.hosts[to].node().handle_packet(self.now, lane, &(from as u64), &mut bytes);
                 self.settle(to);
+            } else {
+                self.has_lost = true;
             }
         }
     }

@@ -33,6 +33,24 @@ fn replay_sample(target: &str, stride: usize, body: fn(&[u8])) {
 }
 
 #[test]
+fn each_target_has_a_row_of_flags_whose_limit_covers_its_corpus() {
+    let programs = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../targets")).expect("the targets");
+    let names = programs.map(|entry| entry.expect("a target").file_name().into_string().expect("an ASCII name"));
+    let targets: BTreeSet<String> = names.filter_map(|name| Some(name.strip_suffix(".rs")?.to_owned())).collect();
+
+    let table = include_str!("../../targets.txt").lines().filter(|line| !line.starts_with('#'));
+    let rows: Vec<(&str, &str)> = table.filter_map(|line| line.split_once(' ')).collect();
+    assert!(rows.iter().map(|(target, _)| target).eq(&targets), "fuzz/targets.txt must list {targets:?}");
+
+    for (target, flags) in rows {
+        let limit = flags.split(' ').find_map(|flag| flag.strip_prefix("-max_len=")?.parse().ok());
+        for (name, bytes) in gossip_fuzz_bodies::corpus(target).expect("the corpus") {
+            assert!(Some(bytes.len()) <= limit, "{name} has {} bytes: raise -max_len of {target}", bytes.len());
+        }
+    }
+}
+
+#[test]
 fn access_stands_its_corpus() {
     replay("access", gossip_fuzz_bodies::access);
 }
@@ -103,6 +121,11 @@ fn cluster_stands_its_soaks_sweeps_and_generated_inputs() {
     let stride = |name: &str| if is_generated(name) { sized(64, 1) } else { sized(8, 1) };
     let is_sampled = |name: &str| is_generated(name) || name.starts_with("soak-") || name.starts_with("sweep-");
     assert!(!replay_cluster(|place, name| is_sampled(name) && place % stride(name) == 0).is_empty());
+}
+
+#[test]
+fn collections_stands_its_corpus() {
+    replay("collections", gossip_fuzz_bodies::collections);
 }
 
 #[test]
@@ -210,6 +233,11 @@ fn queries_stands_its_corpus() {
 #[test]
 fn reconcile_stands_its_corpus() {
     replay("reconcile", gossip_fuzz_bodies::reconcile);
+}
+
+#[test]
+fn replicas_stands_its_corpus() {
+    replay("replicas", gossip_fuzz_bodies::replicas);
 }
 
 #[test]
