@@ -9,17 +9,28 @@ use gossip_core::kv::Scope;
 use gossip_core::{Config, Event, Identity, Instant, KeyPair, Layer, Node, NodeId};
 
 use crate::input::Input;
-use crate::seats::round;
+use crate::seats::{census_response, round};
 
 /// Ends a datagram of the present version.
 const VERSION: [u8; 2] = [9, 0];
+/// The number of a committee in which the member has no seat.
+const FOREIGN: u64 = 0xab;
+/// The height by which a census response reports that its sender is halted.
+const HALTED: u64 = u64::MAX - 4;
+/// Time after which such a report expires.
+const REPORT_TTL: Duration = Duration::from_secs(5);
 
-/// Bootstraps a committee on one member, and delivers the input's messages to it.
+/// Bootstraps a committee on one member, and delivers the input's messages to it. Alternatively, delivers census
+/// responses to a member without a seat.
 ///
 /// # Panics
-/// If the committee panics, cannot read its own log, or busy-loops.
+/// If the committee panics, cannot read its own log, busy-loops, or is wrong about whether it is halted.
 pub fn committee(bytes: &[u8]) {
     let mut input = Input::new(bytes);
+    if input.escape() {
+        return report_halts(&mut input);
+    }
+
     let faults = if input.flag() { Faults::Lies } else { Faults::Crashes };
     let key = KeyPair::new(&[1; 32]);
     let (mut now, mut log) = (Instant::ZERO, Vec::new());
@@ -55,14 +66,57 @@ pub fn committee(bytes: &[u8]) {
                 committee.handle_event(&mut node, now, &Event::Direct(direct));
             }
         }
-        let mut calls = 0;
-        while Layer::<u64>::poll_timeout(&committee).is_some_and(|due| due <= now) {
-            committee.handle_timeout(&mut node, now);
-            calls += 1;
-            assert!(calls < 1000, "a deadline never passes");
-        }
+        handle_timeouts(&mut committee, &mut node, now);
         sync(&mut committee, &mut node, now, &mut log);
         while committee.take_news().is_some() {}
+    }
+}
+
+/// A member without a seat is halted while two of the three seats report that they are.
+fn report_halts(input: &mut Input<'_>) {
+    let mut now = Instant::ZERO;
+    let ids = [1, 2, 3, 4, 5].map(|byte| NodeId::from_bytes([byte; 16]));
+    let mut node =
+        Node::<u64>::new(Identity::new(ids[4], 1), 1, Config::lan(), [0; 32], now).expect("the configuration is valid");
+    let mut committee = Committee::<Registry>::new(&node);
+    announce(&mut committee, &mut node, now, &ids[..3]);
+
+    let mut reported_at = [None; 4];
+    while !input.is_empty() {
+        now += Duration::from_millis(50) * input.byte().into();
+        handle_timeouts(&mut committee, &mut node, now);
+
+        // The fourth sender has no seat.
+        let from = input.below(reported_at.len());
+        let height = HALTED + input.below(4) as u64;
+        let data = [&FOREIGN.to_le_bytes()[..], &census_response(input.number(), height), &VERSION].concat();
+        let direct = Direct { from: Identity::new(ids[from], 1), port: PORT, data: data.into() };
+        committee.handle_event(&mut node, now, &Event::Direct(direct));
+
+        if height == HALTED {
+            reported_at[from] = Some(now);
+        }
+        let reports = reported_at[..3].iter().flatten().filter(|at| now.since(**at) < REPORT_TTL).count();
+        assert_eq!(committee.is_halted(), reports >= 2, "{reports} seats report a halt");
+    }
+}
+
+fn handle_timeouts(committee: &mut Committee<Registry>, node: &mut Node<u64>, now: Instant) {
+    let mut calls = 0;
+    while Layer::<u64>::poll_timeout(committee).is_some_and(|due| due <= now) {
+        committee.handle_timeout(node, now);
+        calls += 1;
+        assert!(calls < 1000, "a deadline never passes");
+    }
+}
+
+/// Publishes the notice of the foreign committee.
+fn announce(committee: &mut Committee<Registry>, node: &mut Node<u64>, now: Instant, seats: &[NodeId]) {
+    let seats = seats.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
+    let notice = format!("committee {FOREIGN:016x}\nfaults crashes\nheight 1\nseats {seats}\nwanted {seats}\n");
+    _ = node.kv_mut(now).set(Scope::Shared, KEY, notice.as_bytes());
+    while let Some(event) = node.poll_event() {
+        committee.handle_event(node, now, &event);
     }
 }
 
@@ -75,14 +129,9 @@ fn meet_rival(
     from: Identity,
     input: &mut Input<'_>,
 ) {
-    const RIVAL: u64 = 0xab;
-    let notice = format!("committee {RIVAL:016x}\nfaults crashes\nheight 1\nseats {0}\nwanted {0}\n", from.id);
-    _ = node.kv_mut(now).set(Scope::Shared, KEY, notice.as_bytes());
-    while let Some(event) = node.poll_event() {
-        committee.handle_event(node, now, &event);
-    }
+    announce(committee, node, now, &[from.id]);
 
-    let name = if input.flag() { RIVAL } else { 0 };
+    let name = if input.flag() { FOREIGN } else { 0 };
     let data = [&name.to_le_bytes()[..], input.bytes(255)].concat();
     committee.handle_event(node, now, &Event::Direct(Direct { from, port: PORT, data: data.into() }));
 }

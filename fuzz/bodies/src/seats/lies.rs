@@ -34,6 +34,8 @@ const GENERATORS: [Generator; 14] = [
 const LENGTHS: [usize; 8] = [1, 40, 800, MAX_COMMAND, MAX_COMMAND + 1, 50_000, 64_000, 130_900];
 /// Length of the parts of a state in one frame.
 const PARTS: usize = 64 * 900;
+/// The counter that makes a query a census.
+const CENSUS: u64 = 3 << 47;
 
 /// Lets a liar tell one lie, or a series of them.
 pub(super) fn tell(cluster: &mut Cluster, input: &mut Input<'_>) {
@@ -61,16 +63,20 @@ pub(super) fn tell(cluster: &mut Cluster, input: &mut Input<'_>) {
     }
 }
 
-/// The question of a census, or a response: without a vote, with a failing disk, or with a vote.
+/// The question of a census, or a response: without a vote, with a failing disk, with a vote, or halted.
 fn census(input: &mut Input<'_>) -> Vec<u8> {
-    let is_response = input.flag();
-    let mut out = vec![if is_response { 11 } else { 10 }, 0];
-    out.put_integer(3 << 47);
-    if is_response {
-        out.put_integer(input.number());
-        out.put_integer(u64::MAX - 1 - input.below(3) as u64);
-        out.push(0);
+    if input.flag() {
+        return census_response(input.number(), u64::MAX - 1 - input.below(4) as u64);
     }
+    let mut out = vec![10, 0];
+    out.put_integer(CENSUS);
+    out
+}
+
+pub(crate) fn census_response(born: u64, height: u64) -> Vec<u8> {
+    let mut out = vec![11, 0];
+    [CENSUS, born, height].into_iter().for_each(|field| out.put_integer(field));
+    out.push(0);
     out
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use gossip_committee::Faults;
 
 use self::cluster::Cluster;
-pub(crate) use self::lies::round;
+pub(crate) use self::lies::{census_response, round};
 use crate::input::Input;
 
 /// Maximum number of steps of an input.
