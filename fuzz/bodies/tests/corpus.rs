@@ -65,13 +65,18 @@ fn backup_stands_its_corpus() {
     replay("backup", gossip_fuzz_bodies::backup);
 }
 
-/// Replays the inputs of `cluster` that are chosen by their place and name.
-fn replay_cluster(is_chosen: impl Fn(usize, &str) -> bool) -> Vec<(String, Reached)> {
-    let inputs = gossip_fuzz_bodies::corpus("cluster").expect("the corpus");
+#[test]
+fn cluster_stands_its_corpus() {
+    replay_sample("cluster", 8, gossip_fuzz_bodies::cluster);
+}
+
+/// Replays the inputs of `forged` that are chosen by their place and name.
+fn replay_forged(is_chosen: impl Fn(usize, &str) -> bool) -> Vec<(String, Reached)> {
+    let inputs = gossip_fuzz_bodies::corpus("forged").expect("the corpus");
     let chosen = inputs.into_iter().enumerate().filter(|(place, (name, _))| is_chosen(*place, name));
-    let replay = |(name, bytes): (String, Vec<u8>)| match catch_unwind(|| gossip_fuzz_bodies::cluster(&bytes)) {
+    let replay = |(name, bytes): (String, Vec<u8>)| match catch_unwind(|| gossip_fuzz_bodies::forged(&bytes)) {
         Ok(reached) => (name, reached),
-        Err(_) => panic!("{name} failed: see above. `fuzz/unpack.sh cluster` writes it to fuzz/found"),
+        Err(_) => panic!("{name} failed: see above. `fuzz/unpack.sh forged` writes it to fuzz/found"),
     };
     chosen.map(|(_, input)| replay(input)).collect()
 }
@@ -90,19 +95,18 @@ fn dispatched_tags() -> Vec<(&'static str, u8)> {
 }
 
 #[test]
-fn cluster_seeds_reach_every_arm_of_the_dispatch_table() {
-    let seeds =
-        replay_cluster(|_, name| !is_generated(name) && !name.starts_with("soak-") && !name.starts_with("sweep-"));
+fn forged_seeds_reach_every_arm_of_the_dispatch_table() {
+    let seeds = replay_forged(|_, name| !is_generated(name) && !name.starts_with("sweep-"));
     let tags = dispatched_tags();
     assert!(tags.contains(&("PING", tag::PING)) && tags.contains(&("KV_INQUIRY", tag::KV_INQUIRY)), "{tags:?}");
 
     let is_reached = |tag| seeds.iter().any(|(_, it)| it.genuine.contains(tag) || it.forged.contains(tag));
     let missed: Vec<_> = tags.iter().filter(|(_, tag)| !is_reached(tag)).collect();
-    assert!(missed.is_empty(), "add a seed to fuzz/corpus/cluster.hex in which a member accepts {missed:?}");
+    assert!(missed.is_empty(), "add a seed to fuzz/corpus/forged.hex in which a member accepts {missed:?}");
 }
 
 #[test]
-fn cluster_seeds_make_members_send_what_their_names_say() {
+fn forged_seeds_make_members_send_what_their_names_say() {
     for (seed, tag) in [
         ("flow-control", tag::FLOW_REPORT),
         ("large-keys", tag::KV_FETCH),
@@ -111,16 +115,16 @@ fn cluster_seeds_make_members_send_what_their_names_say() {
         ("rewritten-keys", tag::KV_DOUBTING),
         ("storeless", tag::KV_ABSENT),
     ] {
-        let replayed = replay_cluster(|_, name| name == seed);
+        let replayed = replay_forged(|_, name| name == seed);
         assert!(replayed.iter().any(|(_, it)| it.genuine.contains(&tag)), "no member sends the tag {tag} in {seed}");
     }
 }
 
 #[test]
-fn cluster_stands_its_soaks_sweeps_and_generated_inputs() {
+fn forged_stands_its_sweeps_and_generated_inputs() {
     let stride = |name: &str| if is_generated(name) { sized(64, 1) } else { sized(8, 1) };
-    let is_sampled = |name: &str| is_generated(name) || name.starts_with("soak-") || name.starts_with("sweep-");
-    assert!(!replay_cluster(|place, name| is_sampled(name) && place % stride(name) == 0).is_empty());
+    let is_sampled = |name: &str| is_generated(name) || name.starts_with("sweep-");
+    assert!(!replay_forged(|place, name| is_sampled(name) && place % stride(name) == 0).is_empty());
 }
 
 #[test]
@@ -169,6 +173,11 @@ fn handlers_stands_its_corpus() {
 #[test]
 fn hints_stands_its_corpus() {
     replay("hints", gossip_fuzz_bodies::hints);
+}
+
+#[test]
+fn histories_stands_its_corpus() {
+    replay_sample("histories", 16, gossip_fuzz_bodies::histories);
 }
 
 #[test]
@@ -267,7 +276,16 @@ fn secrets_stands_its_corpus() {
 
 #[test]
 fn secure_stands_its_corpus() {
-    replay_sample("secure", 64, |input| drop(gossip_fuzz_bodies::secure(input)));
+    replay_sample("secure", 16, gossip_fuzz_bodies::secure);
+}
+
+#[test]
+fn soak_stands_its_findings_and_a_sample_of_its_seeds() {
+    let inputs = gossip_fuzz_bodies::corpus("soak").expect("the corpus");
+    for (place, (name, bytes)) in inputs.iter().enumerate() {
+        let is_chosen = name.starts_with("finding-") || place % sized(8, 1) == 0 && sized(!is_generated(name), true);
+        assert!(!is_chosen || catch_unwind(|| gossip_fuzz_bodies::soak(bytes)).is_ok(), "{name} failed: see above");
+    }
 }
 
 #[test]

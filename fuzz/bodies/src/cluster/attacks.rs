@@ -73,6 +73,19 @@ impl Attacker {
         self.rules.clear();
     }
 
+    pub(super) fn has_rules(&self) -> bool {
+        !self.rules.is_empty()
+    }
+
+    /// Returns how often the rules let a packet arrive, if they only drop and duplicate.
+    pub(super) fn copies_of(&mut self, packet: &Packet) -> usize {
+        match self.action_for(packet) {
+            Some((_, Action::Drop)) => 0,
+            Some(_) => 2,
+            None => 1,
+        }
+    }
+
     pub(super) fn reached(&self) -> Reached {
         let tags = |bits: u128| (0..128).filter(|tag| bits >> tag & 1 == 1).collect();
         Reached { genuine: tags(self.genuine), forged: tags(self.forged) }
@@ -107,6 +120,11 @@ impl Action {
             _ => Self::Duplicate,
         }
     }
+
+    /// Chooses among the actions that need no key.
+    fn choose_fault(input: &mut Input<'_>) -> Self {
+        if input.below(6) == 5 { Self::Duplicate } else { Self::Drop }
+    }
 }
 
 impl Cluster {
@@ -119,7 +137,8 @@ impl Cluster {
         };
         let skip = [0, 0, 1, 2, 5, 20][input.below(6)];
         let times = [1, 1, 3, u8::MAX][input.below(4)];
-        let action = Action::choose(input);
+        let action = if self.is_honest() { Action::choose_fault(input) } else { Action::choose(input) };
+        self.disturb();
         self.must_recover &= matches!(action, Action::Drop | Action::Duplicate);
 
         let rules = &mut self.attacker.rules;
@@ -217,7 +236,14 @@ impl Cluster {
             seal: self.attacker.senders[from].latest.clone(),
             sections: Vec::new(),
         };
-        let flight = Flight { from, source: self.faults.address(from), to, lane: Lane::Datagram, bytes: Vec::new() };
+        let flight = Flight {
+            from,
+            source: self.faults.address(from),
+            to,
+            lane: Lane::Datagram,
+            sent_at: self.now,
+            bytes: Vec::new(),
+        };
         Intercepted { flight, packet }
     }
 
@@ -270,7 +296,7 @@ impl Cluster {
 }
 
 /// Encodes a section, followed by the list of the ids that it references.
-fn sections(model: &Model<'_>, sender: Identity) -> Vec<(u8, Vec<u8>)> {
+pub(super) fn sections(model: &Model<'_>, sender: Identity) -> Vec<(u8, Vec<u8>)> {
     let mut ids = Vec::new();
     let mut buffer = [0; 2048];
     let mut writer = Writer::new(&mut buffer, &mut ids, &HASHES, sender, false).expect("room for a header");

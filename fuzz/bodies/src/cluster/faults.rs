@@ -1,15 +1,15 @@
-//! Faults of the network and of machines: partitions, loss, delay, NAT, pauses and restarts.
+//! Faults of the network and of machines: partitions, loss, delay, NAT and pauses.
 
 use std::time::Duration;
 
-use gossip_core::{Identity, Instant, Lane, NodeId};
+use gossip_core::{Identity, Instant, Lane, Status};
 
-use super::member::{Disk, Member, Start};
+use super::member::Member;
 use super::network::Cluster;
+use super::oracle::Network;
 use super::setup::MAX_MEMBERS;
 use crate::input::Input;
 use crate::network::DELAY;
-use crate::snapshot::mutate;
 
 /// A member also has the address that is this much higher, which its NAT uses. Nobody has the addresses above those.
 pub(super) const SECOND_ADDRESS: u64 = MAX_MEMBERS as u64;
@@ -20,7 +20,7 @@ const MAX_QUEUE_TIME: Duration = Duration::from_millis(500);
 pub(super) struct Faults([Link; MAX_MEMBERS]);
 
 /// One member's connection to the network.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, PartialEq)]
 struct Link {
     /// A bit for each member that the packets do not reach.
     cut: u8,
@@ -67,6 +67,13 @@ impl Faults {
         Some(Route { source: self.address(from), to, arrival })
     }
 
+    /// Whether all members are connected without loss or delay, at their first addresses.
+    pub(super) fn are_over(&self) -> bool {
+        self.0
+            .iter()
+            .all(|link| *link == Link { datagrams: link.datagrams, busy_until: link.busy_until, ..Link::default() })
+    }
+
     pub(super) fn address(&self, at: usize) -> u64 {
         at as u64 + u64::from(self.0[at].has_second_address) * SECOND_ADDRESS
     }
@@ -83,9 +90,11 @@ impl Link {
 
 impl Cluster {
     pub(super) fn fault(&mut self, at: usize, input: &mut Input<'_>) {
+        let kind = input.below(16);
+        self.report_fault(at, kind);
         let links = &mut self.faults.0;
         let member = &mut self.members[at];
-        match input.below(16) {
+        match kind {
             0 => self.heal(),
             1 => self.partition(1 << at),
             2 => self.partition(input.byte()),
@@ -103,9 +112,46 @@ impl Cluster {
                 let addr = self.faults.address(at);
                 member.subject.run(|node| node.set_address(self.now, addr));
             }
-            13 => member.is_paused ^= true,
+            13 if member.is_paused => self.resume(at),
+            13 => {
+                member.is_paused = true;
+                member.paused_at = self.now;
+            }
             14 => member.reads_events ^= true,
             _ => self.heal(),
+        }
+    }
+
+    fn report_fault(&mut self, at: usize, kind: usize) {
+        self.tell(at, |oracle, _, members| {
+            let conditions = &mut oracle.conditions;
+            let has_relay = members.len() >= 3 && !members.iter().any(|member| member.options.is_minimal);
+            conditions.has_moved |= matches!(kind, 11 | 12);
+            match kind {
+                0 | 15 => return,
+                3 if conditions.is_calm() && has_relay && !conditions.is_cold => conditions.network = Network::OneCut,
+                14 => {
+                    conditions.slow_readers.insert(at);
+                    oracle.directs.handle_slow_reader(at);
+                }
+                _ => conditions.disturb(),
+            }
+            oracle.replication.interrupt_catch_ups();
+        });
+    }
+
+    fn resume(&mut self, at: usize) {
+        let member = &mut self.members[at];
+        member.is_paused = false;
+        let is_noticeable = self.now.since(member.paused_at) > 2 * member.options.config.membership.probe_interval;
+        // Otherwise the member may take itself to be partitioned.
+        let is_listed = |other: &Member| {
+            let Identity { id, generation } = other.node().identity();
+            let row = self.members[at].node().members().get(id);
+            row.is_some_and(|row| row.status == Status::Alive && row.generation == generation)
+        };
+        if is_noticeable && self.members.iter().all(is_listed) {
+            self.expect_catch_up(at);
         }
     }
 
@@ -121,52 +167,14 @@ impl Cluster {
         for link in &mut self.faults.0 {
             *link = Link { has_second_address: link.has_second_address, ..Link::default() };
         }
-        for member in &mut self.members {
-            member.is_paused = false;
-            member.reads_events = true;
-        }
-    }
-
-    /// Saves a member's state, or replaces its process. The new one has no data, or data that is current, old, damaged or
-    /// another member's.
-    pub(super) fn restart(&mut self, at: usize, input: &mut Input<'_>) {
-        let kind = input.below(8);
-        if kind < 5 {
-            self.members[at].save(self.now);
-        }
-        let mut disk = self.members[at].disk.clone();
-        match kind {
-            0 | 1 => return,
-            4 => {
-                let place = input.below(disk.records.len() + 1);
-                mutate(disk.records.get_mut(place).unwrap_or(&mut disk.snapshot), input);
-                self.must_recover = false;
+        for at in 0..self.members.len() {
+            let member = &mut self.members[at];
+            if !std::mem::replace(&mut member.reads_events, true) {
+                member.due = Some(self.now);
             }
-            5 => disk = Disk::default(),
-            6 => disk = self.members[input.below(self.members.len())].disk.clone(),
-            _ => (),
+            if member.is_paused {
+                self.resume(at);
+            }
         }
-
-        let Identity { id, generation } = self.members[at].node().identity();
-        let me = match input.below(8) {
-            5 => Identity::new(id, generation),
-            6 => Identity::new(id, 0),
-            7 if !self.security.signs() => Identity::new(NodeId::from_name(&self.now.as_micros().to_string()), 1),
-            _ => Identity::new(id, generation.saturating_add(1)),
-        };
-        self.must_recover &= me.id != id || me.generation > generation;
-        let contact = self.faults.address((at + 1) % self.members.len());
-        self.replace(at, me, Vec::from_iter((input.below(4) < 3).then_some(contact)), disk);
-    }
-
-    pub(super) fn replace(&mut self, at: usize, me: Identity, contacts: Vec<u64>, disk: Disk) {
-        /// Starting a node costs as much as this many turns.
-        const START_FUEL: isize = 20;
-
-        self.fuel -= START_FUEL;
-        let former = &self.members[at];
-        let start = Start { now: self.now, me, addr: self.faults.address(at), contacts };
-        let member = Member::start(&start, former.options.clone(), former.credentials.clone(), disk);
-        std::mem::replace(&mut self.members[at], member).stop();
     }
 }

@@ -9,6 +9,7 @@ use gossip_core::{Config, DEFAULT_RELAY_LIMIT, Event, Identity, Instant, Lane, N
 
 use super::security::Credentials;
 use super::setup::Options;
+use crate::network::DELAY;
 use crate::subject::Subject;
 
 /// The topic of the message that must arrive after the faults have ended.
@@ -26,6 +27,7 @@ pub(super) struct Member {
     pub(super) due: Option<Instant>,
     /// Whether the process is stopped, so that it neither receives packets nor handles deadlines.
     pub(super) is_paused: bool,
+    pub(super) paused_at: Instant,
     pub(super) reads_events: bool,
     pub(super) seen: Seen,
     pub(super) disk: Disk,
@@ -40,6 +42,7 @@ pub(super) struct Seen {
     pub(super) delivered: Option<MessageId>,
     pub(super) written: Option<Version>,
     pub(super) has_last_message: bool,
+    pub(super) has_left: bool,
 }
 
 #[derive(Clone, Default)]
@@ -51,6 +54,7 @@ pub(super) struct Disk {
 struct Lifecycle {
     contacts: Contacts<u64>,
     readiness: Readiness<u64>,
+    has_new_contacts: bool,
 }
 
 /// The circumstances of one start of a member.
@@ -62,7 +66,7 @@ pub(super) struct Start {
 }
 
 impl Member {
-    pub(super) fn start(start: &Start, options: Options, credentials: Credentials, disk: Disk) -> Self {
+    pub(super) fn start(start: &Start, options: Options, credentials: Credentials, mut disk: Disk) -> Self {
         let Start { now, me, addr, .. } = *start;
         let mut subject = Subject::start(|| {
             let new = if options.is_minimal { Node::minimal } else { Node::new };
@@ -87,7 +91,7 @@ impl Member {
                 } else {
                     Readiness::for_member(node, false, addr % 4 == 1, now)
                 };
-                lifecycle = Some(Lifecycle { contacts, readiness });
+                lifecycle = Some(Lifecycle { contacts, readiness, has_new_contacts: true });
             } else {
                 start.contacts.iter().for_each(|contact| _ = node.join(now, *contact));
             }
@@ -99,6 +103,7 @@ impl Member {
             subject,
             due: Some(now),
             is_paused: false,
+            paused_at: now,
             reads_events: true,
             seen,
             disk,
@@ -111,33 +116,45 @@ impl Member {
         self.subject.node()
     }
 
-    /// Handles the deadlines that are due, and passes each outgoing packet to `send`.
-    pub(super) fn turn(&mut self, now: Instant, mut send: impl FnMut(u64, Lane, &[u8])) {
+    /// Whether the member has handled all deadlines and events so far.
+    pub(super) fn is_up_to_date(&self, now: Instant) -> bool {
+        !self.is_paused && self.reads_events && self.due.is_none_or(|due| due > now)
+    }
+
+    /// Handles the deadlines that are due, and passes each outgoing packet to `send` and each event to `observe`.
+    pub(super) fn turn(
+        &mut self,
+        now: Instant,
+        mut send: impl FnMut(u64, Lane, &[u8]),
+        mut observe: impl FnMut(&Node<u64>, &Event<u64>),
+    ) {
         self.turns += 1;
         if self.options.is_managed && self.turns.is_multiple_of(TURNS_PER_SAVE) {
             self.save(now);
         }
         self.subject.drain(now, &mut send);
-        self.read_events(now);
-        if let Some(lifecycle) = &mut self.lifecycle {
+        self.read_events(now, &mut observe);
+        if let Some(lifecycle) = self.lifecycle.as_mut().filter(|it| it.poll_timeout().is_some_and(|due| due <= now)) {
             self.subject.run(|node| lifecycle.advance(node, now));
             self.subject.drain(now, &mut send);
         }
-        self.due = self.node().poll_timeout();
-        if self.due.is_some_and(|due| due <= now) {
+        if self.node().poll_timeout().is_some_and(|due| due <= now) {
             self.subject.tick(now, send);
-            self.read_events(now);
-            self.due = self.node().poll_timeout();
+            self.read_events(now, &mut observe);
         }
+        // The lifecycle advances only once in each turn.
+        let lifecycle = self.lifecycle.as_ref().and_then(Lifecycle::poll_timeout).map(|due| due.max(now + DELAY));
+        self.due = self.node().poll_timeout().into_iter().chain(lifecycle).min();
     }
 
-    fn read_events(&mut self, now: Instant) {
+    fn read_events(&mut self, now: Instant, observe: &mut impl FnMut(&Node<u64>, &Event<u64>)) {
         if !self.reads_events {
             return;
         }
         let Self { subject, seen, lifecycle, .. } = self;
         subject.read_events(|node, event| {
-            if let Some(Lifecycle { contacts, readiness }) = lifecycle {
+            opt_out(|| observe(node, event));
+            if let Some(Lifecycle { contacts, readiness, .. }) = lifecycle {
                 contacts.handle_event(node, now, event);
                 readiness.handle_event(node, now, event);
             }
@@ -147,6 +164,7 @@ impl Member {
                     seen.has_last_message |= message.topic() == LAST_TOPIC;
                     _ = (message.key(), message.payload_bytes());
                 }
+                Event::Left => seen.has_left = true,
                 Event::Access => _ = node.take_newly_expelled(),
                 _ => (),
             }
@@ -155,7 +173,8 @@ impl Member {
 
     /// Replaces the names of a managed member's contacts. A name that is not a number cannot be resolved.
     pub(super) fn set_contacts(&mut self, now: Instant, names: &[&str]) {
-        let Some(Lifecycle { contacts, readiness }) = &mut self.lifecycle else { return };
+        let Some(Lifecycle { contacts, readiness, has_new_contacts }) = &mut self.lifecycle else { return };
+        *has_new_contacts = true;
         self.subject.run(|_| {
             contacts.set(now, names.iter().copied().map(String::from).collect());
             readiness.expect_join();
@@ -163,7 +182,7 @@ impl Member {
     }
 
     pub(super) fn inspect_lifecycle(&self, now: Instant) {
-        let Some(Lifecycle { contacts, readiness }) = &self.lifecycle else { return };
+        let Some(Lifecycle { contacts, readiness, .. }) = &self.lifecycle else { return };
         for trouble in contacts.troubles(self.node(), now) {
             assert!(!trouble.to_string().is_empty() && !trouble.reason.hint().is_empty());
         }
@@ -200,7 +219,14 @@ impl Member {
 }
 
 impl Lifecycle {
+    /// Each call of [`Self::advance`] may send requests, so calling it for every packet would flood the network.
+    fn poll_timeout(&self) -> Option<Instant> {
+        let deadlines = [self.contacts.poll_timeout(), self.readiness.poll_timeout()];
+        if self.has_new_contacts { Some(Instant::ZERO) } else { deadlines.into_iter().flatten().min() }
+    }
+
     fn advance(&mut self, node: &mut Node<u64>, now: Instant) {
+        self.has_new_contacts = false;
         self.contacts.handle_timeout(node, now);
         // A real resolver takes time, so a name that is due again waits for the next turn.
         let names: Vec<String> = std::iter::from_fn(|| self.contacts.poll_lookup()).collect();
@@ -214,19 +240,22 @@ impl Lifecycle {
 
 impl Disk {
     /// Restores a new node. It may reject the data, because an input can damage it.
-    fn load(&self, subject: &mut Subject, now: Instant, has_journal: bool) {
+    fn load(&mut self, subject: &mut Subject, now: Instant, has_journal: bool) {
         subject.expect_snapshot(self.snapshot.len() + self.records.iter().map(Vec::len).sum::<usize>());
-        subject.run(|node| {
+        let needs_snapshot = subject.run(|node| {
             if !has_journal {
                 _ = node.restore(now, &self.snapshot);
-                return;
+                return false;
             }
             let mut recovery = node.recover(now);
             if self.snapshot.is_empty() || recovery.snapshot(&mut self.snapshot.chunks(100).map(Vec::from)).is_ok() {
                 _ = self.records.iter().try_for_each(|record| recovery.record(record).map(drop));
             }
-            recovery.finish();
+            recovery.finish()
         });
+        if needs_snapshot {
+            *self = Self { snapshot: snapshot_in_pieces(subject.node()), records: Vec::new() };
+        }
     }
 }
 

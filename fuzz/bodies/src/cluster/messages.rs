@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use gossip_core::Bytes;
-use gossip_core::broadcast::{Class, SendOptions, Survey};
+use gossip_core::broadcast::{Class, MessageId, SendOptions, Survey};
 use gossip_core::internal::unread::Arrears;
 use gossip_core::internal::{BroadcastsMutExt as _, NodeDirectExt as _};
 
 use super::network::Cluster;
+use super::oracle::Publication;
+use super::payload::Payload;
 use crate::input::Input;
 
 /// Lengths of payloads: small, around a datagram, around a frame, and around the memory for payloads.
@@ -32,54 +34,86 @@ impl Cluster {
         self.members[at].subject.expect_input(len);
     }
 
+    pub(super) fn next_serial(&mut self) -> u32 {
+        self.payloads += 1;
+        self.payloads
+    }
+
     pub(super) fn publish(&mut self, at: usize, input: &mut Input<'_>) {
         let (count, len) = burst(input);
         let topic = TOPICS[input.below(TOPICS.len())];
         let class = Class::ALL[input.below(Class::ALL.len())];
-        let after = Vec::from_iter(self.members[at].seen.delivered);
         let kind = input.below(8);
         let key = input.name();
-        let options = SendOptions::new().class(class);
-        let options = match kind {
-            1 => options.expires(Duration::from_millis(8 * u64::from(input.byte()))),
-            2 => options.key(&key),
-            3 => options.ordered(),
-            4 => options.after(&after),
-            _ => options,
+        let publication = Publication {
+            topic,
+            class,
+            payload: Payload::new(0, len),
+            key: (kind == 2).then_some(key),
+            expires: (kind == 1).then(|| Duration::from_millis(8 * u64::from(input.byte()))),
+            is_ordered: matches!(kind, 3 | 4),
+            after: self.members[at].seen.delivered.filter(|_| kind == 4),
         };
-
-        let mut payload = vec![1; len];
-        for number in 0..count {
-            // Equal payloads would share their parts.
-            payload.iter_mut().zip(key.iter().chain(&[number as u8])).for_each(|(byte, new)| *byte = *new);
-            self.charge(at, len);
-            let member = &mut self.members[at];
-            let sent = member.subject.run(|node| {
-                let mut broadcasts = node.broadcasts_mut(self.now);
-                match kind {
-                    5 => broadcasts.send_bytes(options, topic, Bytes::copy_from_slice(&payload)),
-                    _ => broadcasts.send_with(options, topic, &payload),
-                }
-            });
-            member.seen.published = sent.ok().or(member.seen.published);
+        for _ in 0..count {
+            // Equal payloads share their parts.
+            let payload = Payload::new(if kind == 6 { 0 } else { self.next_serial() }, len);
+            self.send_message(at, Publication { payload, ..publication.clone() }, kind == 5);
         }
     }
 
-    pub(super) fn manage_messages(&mut self, at: usize, input: &mut Input<'_>) {
-        let now = self.now;
+    /// `is_owned` is whether the node gets the payload's buffer. Returns `None` if the node rejects the message.
+    pub(super) fn send_message(&mut self, at: usize, publication: Publication, is_owned: bool) -> Option<MessageId> {
+        let Publication { topic, class, payload, ref key, expires, is_ordered, ref after } = publication;
+        let mut options = SendOptions::new().class(class);
+        options = expires.map_or(options, |ttl| options.expires(ttl));
+        options = key.as_ref().map_or(options, |key| options.key(key));
+        options = if is_ordered { options.ordered() } else { options };
+        options = if after.is_some() { options.after(after.as_slice()) } else { options };
+
+        self.charge(at, payload.len);
+        let payload = payload.to_vec();
         let member = &mut self.members[at];
-        let published = member.seen.published;
-        member.subject.run(|node| {
+        let sent = member.subject.run(|node| match is_owned {
+            true => node.broadcasts_mut(self.now).send_bytes(options, topic, Bytes::copy_from_slice(&payload)),
+            false => node.broadcasts_mut(self.now).send_with(options, topic, &payload),
+        });
+        let id = sent.ok()?;
+        member.seen.published = Some(id);
+        self.tell(at, |oracle, scene, members| oracle.messages.handle_publish(scene, id, publication, members));
+        Some(id)
+    }
+
+    pub(super) fn manage_messages(&mut self, at: usize, input: &mut Input<'_>) {
+        match (input.below(10), self.members[at].seen.published) {
+            (0, Some(id)) => {
+                let cancelled = self.members[at].subject.run(|node| node.broadcasts_mut(self.now).cancel(id));
+                if let Ok(cancellation) = cancelled {
+                    self.tell(at, |oracle, _, _| oracle.messages.handle_cancel(id, cancellation));
+                }
+            }
+            (1, Some(id)) => self.survey(at, id, Survey::default()),
+            (2, Some(id)) => self.survey(at, id, Survey::until(0.5).within(Duration::from_secs(2))),
+            (kind, _) => self.select_messages(at, kind, input),
+        }
+    }
+
+    pub(super) fn survey(&mut self, at: usize, id: MessageId, survey: Survey) {
+        if self.members[at].subject.run(|node| node.broadcasts_mut(self.now).survey(id, survey).is_ok()) {
+            self.tell(at, |oracle, _, _| oracle.messages.handle_survey(at, id));
+        }
+    }
+
+    /// Changes which messages a member receives, and how fast.
+    fn select_messages(&mut self, at: usize, kind: usize, input: &mut Input<'_>) {
+        let now = self.now;
+        self.members[at].subject.run(|node| {
             let mut broadcasts = node.broadcasts_mut(now);
-            match (input.below(10), published) {
-                (0, Some(id)) => _ = broadcasts.cancel(id),
-                (1, Some(id)) => _ = broadcasts.survey(id, Survey::default()),
-                (2, Some(id)) => _ = broadcasts.survey(id, Survey::until(0.5).within(Duration::from_secs(2))),
-                (3 | 4, _) => _ = broadcasts.subscribe(TOPICS[input.below(TOPICS.len())]),
-                (5, _) => broadcasts.unsubscribe(TOPICS[input.below(TOPICS.len())]),
-                (6, _) => broadcasts.skip_payloads_before(now),
-                (7, _) => broadcasts.fetch_skipped_payloads(),
-                (8, _) => {
+            match kind {
+                3 | 4 => _ = broadcasts.subscribe(TOPICS[input.below(TOPICS.len())]),
+                5 => broadcasts.unsubscribe(TOPICS[input.below(TOPICS.len())]),
+                6 => broadcasts.skip_payloads_before(now),
+                7 => broadcasts.fetch_skipped_payloads(),
+                8 => {
                     let mut arrears = Arrears::default();
                     arrears.unread = input.number() as u32 as usize;
                     arrears.dropped = input.byte().into();
@@ -88,6 +122,9 @@ impl Cluster {
                 _ => broadcasts.subscribe_all(),
             }
         });
+        if matches!(kind, 3..=6) {
+            self.tell(at, |oracle, scene, _| oracle.messages.handle_selection(scene, kind == 6));
+        }
     }
 
     pub(super) fn send_direct(&mut self, at: usize, input: &mut Input<'_>) {
@@ -95,6 +132,7 @@ impl Cluster {
         let kind = input.below(12);
         let port = input.below(2) as u8;
         if kind >= 7 {
+            self.tell(at, |oracle, _, _| oracle.directs.handle_restriction(at));
             return self.members[at].subject.run(|node| match kind {
                 7 => node.set_inbox_room(port, input.below(4)),
                 8 => node.close_port(port),
@@ -106,13 +144,20 @@ impl Cluster {
 
         let to = self.choose_id(input);
         let (count, len) = burst(input);
-        let payload = vec![2; len];
         for _ in 0..count {
             self.charge(at, len);
-            self.members[at].subject.run(|node| match kind {
-                0 => _ = node.send_bytes_to(now, to, port, Bytes::copy_from_slice(&payload)),
-                _ => _ = node.send_to(now, to, port, &payload),
+            let payload = Payload::new(self.next_serial(), len);
+            let bytes = payload.to_vec();
+            let sent = self.members[at].subject.run(|node| match kind {
+                0 => node.send_bytes_to(now, to, port, Bytes::copy_from_slice(&bytes)),
+                _ => node.send_to(now, to, port, &bytes),
             });
+            if let Ok(id) = sent {
+                if to == self.members[at].node().identity().id {
+                    self.members[at].subject.record_own_direct();
+                }
+                self.tell(at, |oracle, _, members| oracle.directs.handle_send(at, id, port, payload, members));
+            }
         }
     }
 }

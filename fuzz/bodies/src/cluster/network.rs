@@ -7,10 +7,14 @@ use gossip_core::{Identity, Instant, Lane};
 
 use super::Reached;
 use super::attacks::Attacker;
+use super::endings::Ending;
 use super::faults::Faults;
 use super::member::{Disk, Member, Start};
+use super::oracle::{JOIN_MARGIN, Oracle, Scene};
+use super::replay::Recorder;
 use super::security::{Credentials, Security};
-use super::setup::{MAX_MEMBERS, Setup};
+use super::setup::{Adversary, MAX_MEMBERS, Setup};
+use super::trace::trace;
 use crate::input::Input;
 use crate::network::START;
 
@@ -19,6 +23,8 @@ pub(super) const FUEL: isize = 3000;
 const TURN_BYTES: usize = 1024;
 /// Time in which the members join and link up before the first step.
 const JOIN_TIME: Duration = Duration::from_millis(400);
+/// Honest members wait until all have joined, which takes two seconds with invites.
+const MAX_JOIN_TIME: Duration = Duration::from_secs(30);
 
 /// A packet in flight.
 #[derive(Clone)]
@@ -29,6 +35,7 @@ pub(super) struct Flight {
     pub(super) source: u64,
     pub(super) to: usize,
     pub(super) lane: Lane,
+    pub(super) sent_at: Instant,
     pub(super) bytes: Vec<u8>,
 }
 
@@ -40,7 +47,13 @@ pub(super) struct Cluster {
     pub(super) faults: Faults,
     pub(super) attacker: Attacker,
     pub(super) fuel: isize,
-    pub(super) soaks: usize,
+    pub(super) soaks_left: usize,
+    /// The oracle, if all members are honest.
+    pub(super) oracle: Option<Box<Oracle>>,
+    pub(super) recorder: Recorder,
+    pub(super) ending: Ending,
+    /// Number of payloads so far.
+    pub(super) payloads: u32,
     /// Number of cluster keys that the admin has used.
     pub(super) issued_keys: usize,
     /// Whether the cluster must recover at the end. Steps that can legitimately prevent that clear it.
@@ -50,8 +63,9 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn new(choices: &[Security], input: &mut Input<'_>) -> Self {
-        let Setup { security, is_cold, checks_recovery, members } = Setup::choose(choices, input);
+    pub(super) fn new(setup: Setup) -> Self {
+        let Setup { security, adversary, soaks, is_cold, checks_recovery, ending, members } = setup;
+        trace!(START, "{security:?}, {adversary:?}, cold: {is_cold}, {ending:?}");
         let mut cluster = Self {
             now: START,
             members: Vec::with_capacity(MAX_MEMBERS),
@@ -59,29 +73,75 @@ impl Cluster {
             faults: Faults::default(),
             attacker: Attacker::new(),
             fuel: FUEL,
-            soaks: 0,
+            soaks_left: soaks,
+            oracle: (adversary == Adversary::Network).then(Box::default),
+            recorder: Recorder::default(),
+            ending,
+            payloads: 0,
             issued_keys: 1,
             must_recover: checks_recovery,
             flights: VecDeque::new(),
         };
         for (at, options) in members.into_iter().enumerate() {
+            trace!(START, "m{at}: {options}");
             let credentials = Credentials::new(security, at);
             let me = Identity::new(credentials.id(at), 1);
             let start = Start { now: START, me, addr: at as u64, contacts: Vec::from_iter((at > 0).then_some(0)) };
             cluster.members.push(Member::start(&start, options, credentials, Disk::default()));
         }
+        if let Some(oracle) = &mut cluster.oracle {
+            oracle.conditions.is_cold = is_cold;
+        }
+        if cluster.has_rate_limit() {
+            cluster.disturb();
+        }
         if !is_cold {
-            cluster.run(JOIN_TIME);
+            cluster.warm_up();
         }
         cluster
+    }
+
+    fn warm_up(&mut self) {
+        if !self.is_honest() {
+            return self.run(JOIN_TIME);
+        }
+        let has_joined = |members: &[Member]| members.iter().all(|it| it.node().members().live() == members.len());
+        assert!(self.run_until(MAX_JOIN_TIME, has_joined), "the members do not join");
+        self.run(JOIN_MARGIN);
+    }
+
+    pub(super) fn is_honest(&self) -> bool {
+        self.oracle.is_some()
+    }
+
+    pub(super) fn has_rate_limit(&self) -> bool {
+        self.members.iter().any(|member| member.options.config.max_bytes_per_second > 0)
+    }
+
+    /// Tells the oracle, if there is one, what has happened at a member.
+    pub(super) fn tell(&mut self, at: usize, tell: impl FnOnce(&mut Oracle, Scene<'_>, &[Member])) {
+        if let Some(oracle) = &mut self.oracle {
+            tell(oracle, Scene { now: self.now, at, node: self.members[at].node() }, &self.members);
+        }
+    }
+
+    /// Tells the oracle that packets may be lost or late.
+    pub(super) fn disturb(&mut self) {
+        if let Some(oracle) = &mut self.oracle {
+            oracle.conditions.disturb();
+            oracle.replication.interrupt_catch_ups();
+        }
     }
 
     pub(super) fn has_fuel(&self) -> bool {
         self.fuel > 0
     }
 
-    pub(super) fn check(&self) {
+    pub(super) fn check(&mut self) {
         self.members.iter().for_each(|member| member.subject.check_limits());
+        if let Some(oracle) = &mut self.oracle {
+            oracle.check_step(self.now, &self.members);
+        }
     }
 
     pub(super) fn wait(&mut self, input: &mut Input<'_>) {
@@ -93,8 +153,9 @@ impl Cluster {
     /// the end of time.
     pub(super) fn jump(&mut self, input: &mut Input<'_>) {
         let unit = [1, 10, 600, 86_400][input.below(4)];
+        self.disturb();
         match input.byte() {
-            count @ 0..250 => self.now += Duration::from_secs(unit * (1 + u64::from(count))),
+            count if count < 250 || self.is_honest() => self.now += Duration::from_secs(unit * (1 + u64::from(count))),
             _ => {
                 self.now = self.now.max(Instant::from_micros(u64::MAX - input.number()));
                 self.must_recover = false;
@@ -113,7 +174,7 @@ impl Cluster {
         while self.has_fuel() {
             while self.has_fuel() && self.flights.front().is_some_and(|(arrival, _)| *arrival <= self.now) {
                 let Some((_, flight)) = self.flights.pop_front() else { break };
-                self.intercept(flight);
+                if self.is_honest() { self.carry(flight) } else { self.intercept(flight) }
             }
             for at in 0..self.members.len() {
                 if self.members[at].due.is_some_and(|due| due <= self.now) {
@@ -143,6 +204,9 @@ impl Cluster {
         let ignored = member.node().stats().ignored_sections;
         let result = member.subject.deliver(self.now, flight.lane, flight.source, &mut flight.bytes);
         let is_accepted = is_member && result.is_ok() && member.node().stats().ignored_sections == ignored;
+        if let Some(Oracle { conditions, .. }) = self.oracle.as_deref_mut().filter(|_| result.is_ok()) {
+            conditions.longest_transit = conditions.longest_transit.max(self.now.since(flight.sent_at));
+        }
 
         self.fuel -= (flight.bytes.len() / TURN_BYTES) as isize;
         self.settle(flight.to);
@@ -151,20 +215,30 @@ impl Cluster {
 
     /// Lets a member do all that is due, and sends its packets.
     pub(super) fn settle(&mut self, from: usize) {
-        let Self { now, members, faults, flights, fuel, .. } = self;
+        let Self { now, members, faults, flights, fuel, oracle, .. } = self;
         let size = members.len();
         if members[from].is_paused {
             return;
         }
         *fuel -= 1;
-        members[from].turn(*now, |addr, lane, bytes| {
-            let Some(route) = faults.route(*now, from, addr, lane, bytes.len()).filter(|it| it.to < size) else {
+        let now = *now;
+        let send = |addr, lane, bytes: &[u8]| {
+            let Some(route) = faults.route(now, from, addr, lane, bytes.len()).filter(|it| it.to < size) else {
                 return;
             };
-            let flight = Flight { from, source: route.source, to: route.to, lane, bytes: bytes.to_vec() };
+            let flight = Flight { from, source: route.source, to: route.to, lane, sent_at: now, bytes: bytes.to_vec() };
             let place = flights.partition_point(|(arrival, _)| *arrival <= route.arrival);
             flights.insert(place, (route.arrival, flight));
+        };
+        members[from].turn(now, send, |node, event| {
+            trace!(now, "  m{from} {event:?}");
+            if let Some(oracle) = oracle {
+                oracle.handle_event(Scene { now, at: from, node }, event);
+            }
         });
+        if let Some(oracle) = oracle {
+            oracle.check_turn(now, from, members);
+        }
     }
 
     pub(super) fn finish(mut self) -> Reached {

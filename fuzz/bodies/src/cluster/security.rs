@@ -1,5 +1,6 @@
 //! Each member's keys and invite, and the steps that change them.
 
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use gossip_core::access::{Admin, Change, Grant, Invite, View};
@@ -7,6 +8,8 @@ use gossip_core::{Config, Identity, Instant, KeyPair, Keyring, Node, NodeId, Ros
 
 use super::keys::{ADMIN, KEYS, secret};
 use super::network::Cluster;
+use super::oracle::require;
+use super::recovery::SETTLE_TIME;
 use crate::input::Input;
 use crate::liar::forge;
 use crate::network::{self, START};
@@ -28,7 +31,7 @@ fn admin() -> Admin {
     Admin::new(ADMIN.clone(), "")
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Security {
     None,
     Keyring,
@@ -117,8 +120,12 @@ impl Cluster {
     fn change_keyring(&mut self, at: usize, input: &mut Input<'_>) {
         let chosen = if input.flag() { 0..self.members.len() } else { at..at + 1 };
         let keyring: Vec<_> = (0..=input.below(3)).map(|_| [Some(0), Some(1), None, Some(2)][input.below(4)]).collect();
+        self.set_keyrings(chosen, &keyring);
+    }
+
+    fn set_keyrings(&mut self, chosen: Range<usize>, keyring: &[Option<usize>]) {
         for member in &mut self.members[chosen] {
-            member.credentials.keyring.clone_from(&keyring);
+            member.credentials.keyring = keyring.to_vec();
             member.subject.run(|node| member.credentials.install_keyring(node, self.now));
             member.due = Some(self.now);
         }
@@ -156,9 +163,12 @@ impl Cluster {
             2 => Change::RevokeAll,
             _ => Change::Expel { member, all: input.flag() },
         };
-        let Ok(grant) = admin().change(&view, change, &secret(self.issued_keys), self.now.as_micros() / 1000) else {
-            return;
-        };
+        self.grant(at, &view, change);
+    }
+
+    /// Lets the admin sign a change, and hands it to a member. Returns the number of the new access list.
+    fn grant(&mut self, at: usize, view: &View, change: Change) -> Option<u32> {
+        let grant = admin().change(view, change, &secret(self.issued_keys), self.now.as_micros() / 1000).ok()?;
         self.issued_keys += 1;
         assert!(grant.number() > view.number());
         _ = (grant.expelled().count(), grant.closed().count(), grant.closes_all());
@@ -168,6 +178,34 @@ impl Cluster {
             _ = node.change_access(self.now, Grant::decode(&bytes).expect("it was just written"));
             node.members_without_key(self.now);
         });
+        Some(grant.number())
+    }
+
+    /// Takes the last member's access away, as an operator would, and waits until all others have made the change.
+    pub(super) fn revoke_access(&mut self, last: usize) {
+        let id = self.members[last].node().identity().id;
+        match self.security {
+            Security::None => unreachable!("everybody has access to a cluster in plaintext"),
+            Security::Keyring => self.set_keyrings(0..last, &[Some(1)]),
+            Security::KeyPairs => {
+                for member in &mut self.members[..last] {
+                    member.subject.run(|node| node.set_roster(self.now, roster(&format!("deny {id}"))));
+                    member.due = Some(self.now);
+                }
+            }
+            Security::Access | Security::AccessAndKeyPairs => {
+                let view = self.view(0).expect("the first member has the access list");
+                let number = self.grant(0, &view, Change::Expel { member: id, all: false }).expect("a valid change");
+                self.settle(0);
+                self.eventually(SETTLE_TIME, |cluster| {
+                    for (at, member) in cluster.members[..last].iter().enumerate() {
+                        let status = member.node().access_status();
+                        require!(status.as_ref().and_then(|it| it.number) == Some(number), "m{at} has {status:?}");
+                    }
+                    Ok(())
+                });
+            }
+        }
     }
 
     /// Returns a member's view as the admin receives it.

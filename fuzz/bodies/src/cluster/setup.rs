@@ -1,9 +1,11 @@
 //! The first step of an input, which chooses the cluster's size and each member's configuration.
 
+use std::fmt;
 use std::time::Duration;
 
 use gossip_core::Config;
 
+use super::endings::Ending;
 use super::security::Security;
 use crate::input::Input;
 use crate::limits::MODES;
@@ -15,11 +17,30 @@ const MAX_SIGNING_MEMBERS: usize = 4;
 /// The smallest memory budget that `docs/memory.md` allows. It makes every table small enough to fill.
 const MIN_BUDGET: usize = 128_000;
 
+/// The choices that a fuzz target gives its inputs.
+pub(super) struct Target<'a> {
+    pub(super) securities: &'a [Security],
+    pub(super) adversaries: &'a [Adversary],
+    /// Maximum number of soaks.
+    pub(super) soaks: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Adversary {
+    /// Drops, delays and replays packets. All guarantees apply.
+    Network,
+    /// Also has the cluster key, damages disks, and reuses generations.
+    Insider,
+}
+
 pub(super) struct Setup {
     pub(super) security: Security,
+    pub(super) adversary: Adversary,
+    pub(super) soaks: usize,
     /// Whether the steps begin before the members have joined.
     pub(super) is_cold: bool,
     pub(super) checks_recovery: bool,
+    pub(super) ending: Ending,
     pub(super) members: Vec<Options>,
 }
 
@@ -34,16 +55,23 @@ pub(super) struct Options {
 }
 
 impl Setup {
-    pub(super) fn choose(choices: &[Security], input: &mut Input<'_>) -> Self {
-        let security = choices[input.below(choices.len())];
+    pub(super) fn choose(target: &Target<'_>, input: &mut Input<'_>) -> Self {
+        let security = target.securities[input.below(target.securities.len())];
         let size = [3, 2, 4, 2, 3, 5, MAX_MEMBERS, 1][input.below(8)];
         let size = if security.signs() { size.min(MAX_SIGNING_MEMBERS) } else { size };
         let flags = input.byte();
-        let config = shared_config(input);
+        let adversary = target.adversaries[usize::from(flags >> 2 & 3) % target.adversaries.len()];
+        let mut config = shared_config(input);
+        if adversary == Adversary::Network {
+            config.kv.exact_aggregates = MAX_MEMBERS;
+        }
         Self {
             security,
+            adversary,
+            soaks: target.soaks,
             is_cold: flags & 3 == 3,
-            checks_recovery: flags >> 2 & 3 == 3,
+            checks_recovery: adversary == Adversary::Network || flags >> 2 & 3 == 3,
+            ending: Ending::ALL[usize::from(flags >> 4) % Ending::ALL.len()],
             members: (0..size).map(|at| Options::choose(at, config.clone(), input)).collect(),
         }
     }
@@ -111,5 +139,15 @@ impl Options {
             is_minimal: has_rare(3) && !has(4),
             is_managed: has(2),
         }
+    }
+}
+
+impl fmt::Display for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { config, budget, is_minimal, is_managed } = self;
+        let Config { transport, max_bytes_per_second, membership, broadcast, direct, kv, .. } = config;
+        write!(f, "budget {budget:?}, minimal {is_minimal}, managed {is_managed}, {transport:?}, ")?;
+        write!(f, "{max_bytes_per_second} B/s, probes {:?}, direct {}, ", membership.probe_interval, direct.enabled)?;
+        write!(f, "broadcast {} {:?}, keys {} {}", broadcast.enabled, broadcast.mode, kv.enabled, kv.max_entries)
     }
 }

@@ -8,7 +8,6 @@ use super::network::{Cluster, FUEL};
 use crate::input::{Input, Variation};
 use crate::subject::Subject;
 
-const MAX_SOAKS: usize = 2;
 const MAX_REPEATED_STEPS: usize = 6;
 const FIRST_ROUNDS: u32 = 8;
 const MAX_ROUNDS: u32 = 1 << 14;
@@ -31,10 +30,7 @@ const MAX_ALLOCATIONS: u64 = 1_000_000;
 impl Cluster {
     /// Repeats the first few of `steps`, and returns the others.
     pub(super) fn soak<'a>(&mut self, input: &mut Input<'_>, steps: &'a [&'a [u8]]) -> &'a [&'a [u8]] {
-        self.soaks += 1;
-        if self.soaks > MAX_SOAKS {
-            return steps;
-        }
+        self.soaks_left -= 1;
         let (repeated, rest) = steps.split_at(steps.len().min(1 + input.below(MAX_REPEATED_STEPS)));
         let variation = Variation::choose(input);
 

@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
+use gossip_core::Bytes;
 use gossip_core::aggregate::Contribution;
 use gossip_core::internal::NodeKeysExt as _;
-use gossip_core::kv::{Blob, Content, Expect, KvError, KvMut, Quorum, Scope, Version, VersionAllocator, WriteOptions};
+use gossip_core::kv::{Expect, KvError, KvMut, Quorum, Scope, Version, WriteOptions};
 
 use super::messages::burst;
 use super::network::Cluster;
+use super::oracle::{Attempt, Change, Write};
+use super::payload::Payload;
+use super::trace::trace;
 use crate::input::Input;
 
 const TTLS: [Option<Duration>; 8] = [
@@ -21,13 +25,34 @@ const TTLS: [Option<Duration>; 8] = [
     Some(WriteOptions::THIS_RUN),
 ];
 
-/// One write, which a burst repeats for several keys.
-struct Write {
-    kind: usize,
-    scope: Scope,
-    options: WriteOptions,
-    value: Vec<u8>,
-    number: i64,
+/// The second key of a transaction.
+const OTHER_KEY: &[u8] = b"b\0";
+/// Honest members count by less than this, so that their totals do not reach the limit.
+const MAX_AMOUNT: i64 = 1 << 40;
+
+/// The method that makes a write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Call {
+    Usual,
+    /// Hands the value's buffer to the store.
+    Owned,
+    Transaction,
+}
+
+/// Returns the change of this kind. `number` also chooses between adding and removing one of a few elements.
+fn change(kind: usize, value: Payload, number: i64, element: i64) -> Change {
+    let is_removal = number.rem_euclid(3) == 2;
+    match kind {
+        0..5 | 8 => Change::Set(value),
+        5..8 => Change::Delete,
+        9..12 => Change::Count(number),
+        12 if is_removal => Change::Remove(element),
+        12 => Change::Add(element),
+        13 if is_removal => Change::RemoveField(element),
+        13 => Change::CountField(element),
+        14 => Change::Sample(number),
+        _ => Change::Max(number),
+    }
 }
 
 impl Cluster {
@@ -37,25 +62,63 @@ impl Cluster {
         let mut key = input.name();
         let expires = TTLS[input.below(TTLS.len())];
         let flags = input.byte();
-        let member = &self.members[at];
-        let scope = if flags & 3 == 3 { Scope::Own(member.node().identity().id) } else { Scope::Shared };
         let expect = match flags >> 2 & 15 {
             14 => Some(Expect::Absent),
-            15 => member.seen.written.map(Expect::Version),
+            15 => self.members[at].seen.written.map(Expect::Version),
             _ => None,
         };
         let number = input.number() as i64;
-        let write = Write { kind, scope, options: WriteOptions { expires, expect }, value: vec![flags; len], number };
+        let number = if self.is_honest() { number % MAX_AMOUNT } else { number };
+        let own = Scope::Own(self.members[at].node().identity().id);
+        let options = WriteOptions { expires, expect };
+        let (call, scope, options) = match (kind, flags & 3) {
+            (8, _) => (Call::Transaction, own, WriteOptions::default()),
+            (4, 2) => (Call::Usual, Scope::Own(self.choose_id(input)), options),
+            (_, 3) => (Call::Usual, own, options),
+            (3, _) => (Call::Owned, Scope::Shared, options),
+            _ => (Call::Usual, Scope::Shared, options),
+        };
 
         key.push(0);
-        for number in 0..count {
-            // Some bursts overwrite one key.
-            *key.last_mut().expect("it was just added") = if flags >> 6 == 3 { 0 } else { number as u8 };
+        for place in 0..count {
+            // Some bursts write one key, with a different element each time.
+            let is_one_key = flags >> 6 == 3;
+            *key.last_mut().expect("it was just added") = if is_one_key { 0 } else { place as u8 };
+            let element =
+                if self.is_honest() { number % 2 + if is_one_key { place as i64 } else { 0 } } else { number };
+            let change = change(kind, Payload::new(self.next_serial(), len), number, element);
+            let mut writes = vec![Write { scope, key: key.clone(), change, options }];
+            if call == Call::Transaction && key != OTHER_KEY {
+                let change =
+                    if number % 2 == 0 { Change::Set(Payload::new(self.next_serial(), len)) } else { Change::Delete };
+                writes.push(Write { scope, key: OTHER_KEY.to_vec(), change, options });
+            }
             self.charge(at, key.len() + len);
-            let member = &mut self.members[at];
-            let version = member.subject.run(|node| write.apply(&mut node.kv_mut(self.now), &key));
-            member.seen.written = version.ok().or(member.seen.written);
+            self.call_store(at, call, &writes);
         }
+    }
+
+    /// Makes one call. Only a transaction has several writes. Returns `None` if the node rejects the call.
+    pub(super) fn call_store(&mut self, at: usize, call: Call, writes: &[Write]) -> Option<Version> {
+        let now = self.now;
+        let mut attempts = Vec::new();
+        if self.is_honest() {
+            // Opening the store expires the keys that are due.
+            self.members[at].subject.run(|node| _ = node.kv_mut(now));
+        }
+        self.tell(at, |_, scene, _| attempts.extend(writes.iter().map(|write| Attempt::new(scene, write.clone()))));
+
+        let value = |write: &Write| if let Change::Set(value) = write.change { Some(value.to_vec()) } else { None };
+        let values: Vec<Option<Vec<u8>>> = writes.iter().map(value).collect();
+        let member = &mut self.members[at];
+        let result = member.subject.run(|node| apply(&mut node.kv_mut(now), call, writes, &values));
+        trace!(now, "  m{at} {result:?} {writes:?}");
+        member.seen.written = result.ok().or(member.seen.written);
+
+        for attempt in &attempts {
+            self.tell(at, |oracle, scene, _| oracle.keys.handle_write(scene, attempt, result));
+        }
+        result.ok()
     }
 
     /// Asks how far replication has come, or contributes to an aggregate.
@@ -65,46 +128,66 @@ impl Cluster {
         let other = self.choose_id(input);
         let name = ["a", "b"][input.below(2)];
         let member = &mut self.members[at];
-        let written = member.seen.written;
-        member.subject.run(|node| match (kind, written) {
+        match (kind, member.seen.written) {
             (0 | 1, Some(version)) => {
-                let quorum = [Quorum::All, Quorum::Majority, Quorum::Count(1)][input.below(3)];
-                _ = node.kv_mut(now).await_acks(version, quorum);
+                self.await_acks(at, version, [Quorum::All, Quorum::Majority, Quorum::Count(1)][input.below(3)]);
             }
-            (2, Some(version)) => node.kv_mut(now).forget_acks(version),
-            (3, _) => _ = node.catch_up(now, other),
-            (4, _) => _ = node.aggregates_mut(now).withdraw(name),
-            (5, _) => _ = node.aggregates_mut(now).contribute(name, &Contribution::Text(input.text(8))),
-            (6, _) => _ = node.aggregates_mut(now).contribute(name, &Contribution::Number(input.float())),
-            (7, _) => node.kv_mut(now).merge_with(b"a", |_, values| values.concat().into_iter().take(64).collect()),
-            _ => _ = node.kv_mut(now).diff(other, Duration::from_secs(3)),
-        });
-    }
-}
-
-impl Write {
-    fn apply(&self, kv: &mut KvMut<'_, u64>, key: &[u8]) -> Result<Version, KvError> {
-        let Self { scope, options, value, .. } = self;
-        match self.kind {
-            0..5 => kv.set_with(*scope, key, value, options),
-            5..8 => kv.delete_with(*scope, key, options),
-            8 => kv.transact(&[(key, Some(value)), (b"b\0", (self.number % 2 == 0).then_some(value))]),
-            _ => {
-                let options = WriteOptions { expires: options.expires.or(Some(WriteOptions::NEVER)), ..*options };
-                kv.update_with(*scope, key, &options, |content, pen| self.update(content, pen)).map(|(it, ())| it)
+            (2, Some(version)) => {
+                member.subject.run(|node| node.kv_mut(now).forget_acks(version));
+                self.tell(at, |oracle, _, _| oracle.replication.handle_forget(at, version));
             }
+            (3, _) => member.subject.run(|node| _ = node.catch_up(now, other)),
+            (4, _) => self.contribute(at, name, None),
+            (5, _) => self.contribute(at, name, Some(Contribution::Text(input.text(8)))),
+            (6, _) => self.contribute(at, name, Some(Contribution::Number(input.float()))),
+            (7, _) => member.subject.run(|node| {
+                node.kv_mut(now).merge_with(b"a", |_, values| values.concat().into_iter().take(64).collect());
+            }),
+            _ => member.subject.run(|node| _ = node.kv_mut(now).diff(other, Duration::from_secs(3))),
         }
     }
 
-    fn update(&self, content: &mut Content, pen: &mut VersionAllocator<'_>) {
-        let element = Blob::from(&self.number.to_be_bytes()[..]);
-        match self.kind {
-            9..12 => content.counter().add(pen, self.number),
-            12 if self.number % 3 == 2 => _ = content.set().remove(&element),
-            12 => content.set().add(pen, element),
-            13 => content.map().update(pen, element, |inner, pen| inner.counter().add(pen, 1)),
-            14 => content.sketch().record(pen, self.number as u64, 1),
-            _ => _ = content.max().set(pen, self.number),
+    pub(super) fn await_acks(&mut self, at: usize, version: Version, quorum: Quorum) {
+        if self.members[at].subject.run(|node| node.kv_mut(self.now).await_acks(version, quorum).is_ok()) {
+            self.tell(at, |oracle, scene, members| {
+                oracle.replication.handle_await(scene, version, quorum, members, &oracle.conditions);
+            });
+        }
+    }
+
+    /// Contributes to an aggregate, or withdraws from it.
+    fn contribute(&mut self, at: usize, name: &'static str, contribution: Option<Contribution>) {
+        let is_accepted = self.members[at].subject.run(|node| match &contribution {
+            Some(contribution) => node.aggregates_mut(self.now).contribute(name, contribution).is_ok(),
+            None => node.aggregates_mut(self.now).withdraw(name).is_ok(),
+        });
+        if is_accepted {
+            self.tell(at, |oracle, _, _| oracle.aggregates.handle_change(at, name, contribution));
+        }
+    }
+}
+
+/// `values` has the bytes of each write that sets a value.
+fn apply(
+    kv: &mut KvMut<'_, u64>,
+    call: Call,
+    writes: &[Write],
+    values: &[Option<Vec<u8>>],
+) -> Result<Version, KvError> {
+    let Write { scope, ref key, change, options } = writes[0];
+    match (call, &values[0]) {
+        (Call::Transaction, _) => {
+            let pairs: Vec<_> =
+                writes.iter().zip(values).map(|(write, value)| (&write.key[..], value.as_deref())).collect();
+            kv.transact(&pairs)
+        }
+        (Call::Owned, Some(value)) => kv.set_bytes(scope, key, Bytes::copy_from_slice(value), &options),
+        (_, Some(value)) => kv.set_with(scope, key, value, &options),
+        _ if change == Change::Delete => kv.delete_with(scope, key, &options),
+        _ => {
+            let options = WriteOptions { expires: options.expires.or(Some(WriteOptions::NEVER)), ..options };
+            kv.update_with(scope, key, &options, |content, pen| change.update(content, pen))
+                .map(|(version, ())| version)
         }
     }
 }

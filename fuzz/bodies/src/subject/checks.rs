@@ -36,7 +36,7 @@ impl Subject {
         assert!(broadcasts.history_len() <= broadcasts.history_bytes());
         // `members()` also lists the members from before a restart, which have no row in the table.
         assert!(self.node.queues().members.peak <= config.membership.max_members);
-        assert!(self.node.directs().pending() <= config.direct.max_pending);
+        assert!(self.node.directs().pending() <= config.direct.max_pending + self.own_directs);
     }
 
     fn check_members(&self) {

@@ -29,6 +29,8 @@ pub(crate) struct Subject {
     memory: Memory,
     /// Size of all snapshots that the node was given, in bytes.
     restored: usize,
+    /// Number of direct messages that the node has sent to itself. `direct.max_pending` does not limit those.
+    own_directs: usize,
     /// A buffer for outgoing packets that is longer than any of them.
     buffer: Vec<u8>,
     /// Whether events were polled before. Only then may the node queue a burst.
@@ -76,6 +78,7 @@ impl Subject {
             newest: Instant::ZERO,
             memory,
             restored: 0,
+            own_directs: 0,
             has_polled: false,
             sent: DefaultHasher::new(),
             last_question: 0,
@@ -109,6 +112,10 @@ impl Subject {
     /// Announces that the next call passes this many bytes to the node.
     pub(crate) fn expect_input(&mut self, len: usize) {
         self.memory.add_input(len);
+    }
+
+    pub(crate) fn record_own_direct(&mut self) {
+        self.own_directs += 1;
     }
 
     /// Announces that the next call restores this many bytes.

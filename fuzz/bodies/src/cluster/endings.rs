@@ -1,0 +1,186 @@
+//! The last part of an honest run. It checks a guarantee that needs a healthy cluster, in the state that the faults
+//! have left behind.
+
+use std::time::Duration;
+
+use gossip_core::Status;
+use gossip_core::broadcast::{Class, MessageId, Survey};
+use gossip_core::kv::{Quorum, Scope, Version, WriteOptions};
+
+use super::calls::LEAVE;
+use super::member::LAST_TOPIC;
+use super::network::Cluster;
+use super::oracle::{Change, Progress, Publication, Write, require};
+use super::payload::Payload;
+use super::recovery::SETTLE_TIME;
+use super::security::Security;
+use super::store::Call;
+use super::trace::trace;
+
+/// The time in which two survivors detect a crash, and the time that a sole survivor needs.
+const DETECTION_TIME: Duration = Duration::from_secs(20);
+const SOLE_DETECTION_TIME: Duration = Duration::from_secs(60);
+/// The time in which an excluded member would get a write, if it still could.
+const EAVESDROP_TIME: Duration = Duration::from_secs(2);
+const LAST_KEY: &[u8] = b"last";
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Ending {
+    /// The first member writes and publishes, and asks for confirmations.
+    Confirm,
+    /// The last member crashes.
+    Crash,
+    /// The last member writes, publishes and leaves.
+    Leave,
+    /// The last member loses its access, and the first one writes and publishes.
+    Exclude,
+}
+
+/// The last write and message of a run, unless the node has rejected them.
+#[derive(Clone, Copy)]
+struct News {
+    from: usize,
+    write: Option<Version>,
+    message: Option<MessageId>,
+}
+
+impl Ending {
+    pub(super) const ALL: [Self; 8] = {
+        use Ending::*;
+        [Confirm, Crash, Leave, Exclude, Confirm, Confirm, Leave, Confirm]
+    };
+}
+
+impl Cluster {
+    pub(super) fn end(&mut self) {
+        trace!(self.now, "{:?}", self.ending);
+        for member in &mut self.members {
+            member.subject.run(|node| node.broadcasts_mut(self.now).subscribe_all());
+            member.due = Some(self.now);
+        }
+        let last = self.members.len() - 1;
+        match self.ending {
+            Ending::Crash if last > 0 => self.crash(last),
+            Ending::Leave if last > 0 && !self.has_rate_limit() => self.leave(last),
+            Ending::Exclude if last > 0 && self.can_exclude() => self.exclude(last),
+            _ => self.confirm(),
+        }
+        self.await_settled();
+    }
+
+    fn confirm(&mut self) {
+        let news = self.announce(0);
+        if let Some(version) = news.write {
+            self.await_acks(0, version, Quorum::All);
+        }
+        if let Some(id) = news.message {
+            self.survey(0, id, Survey::default());
+        }
+        self.settle(0);
+        self.eventually(SETTLE_TIME, |cluster| cluster.check_received(news));
+    }
+
+    fn crash(&mut self, at: usize) {
+        // Earlier suspicions lengthen the timeouts.
+        let timeout = match self.oracle().conditions.is_calm() {
+            true if at >= 2 => DETECTION_TIME,
+            true => SOLE_DETECTION_TIME,
+            false => SETTLE_TIME,
+        };
+        self.remove(at);
+        self.members[at].is_paused = true;
+        self.eventually(timeout, |cluster| cluster.check_listed(at, Status::Down));
+    }
+
+    fn leave(&mut self, at: usize) {
+        let news = self.announce(at);
+        let now = self.now;
+        self.report_command(at, LEAVE, self.members[at].node().identity().id);
+        self.members[at].subject.run(|node| node.leave(now));
+        self.settle(at);
+        self.await_departure(at);
+        self.remove(at);
+        self.eventually(SETTLE_TIME, |cluster| {
+            cluster.check_listed(at, Status::Left).and(cluster.check_received(news))
+        });
+    }
+
+    /// An expulsion locks out the members whose invites the first member does not find in its store.
+    fn can_exclude(&self) -> bool {
+        let has_all_keys =
+            self.oracle().conditions.full.is_empty() && self.members.iter().all(|it| it.options.config.kv.enabled);
+        match self.security {
+            Security::None => false,
+            Security::Keyring | Security::KeyPairs => true,
+            Security::Access | Security::AccessAndKeyPairs => has_all_keys,
+        }
+    }
+
+    fn exclude(&mut self, at: usize) {
+        self.disturb();
+        self.tell(at, |oracle, scene, _| {
+            oracle.conditions.has_departure = true;
+            oracle.membership.handle_removal(scene.node.identity().id);
+        });
+        self.remove(at);
+        self.revoke_access(at);
+
+        let news = self.announce(0);
+        self.settle(0);
+        self.eventually(SETTLE_TIME, |cluster| cluster.check_received(news));
+        self.run(EAVESDROP_TIME);
+        let has_write = self.members[at].node().kv().key(Scope::Shared, LAST_KEY).is_some();
+        let has_message = news.message.is_some_and(|id| self.oracle().messages.has_delivered(at, id));
+        assert!(!has_write && !has_message, "m{at} can read new data after it has lost its access");
+    }
+
+    fn remove(&mut self, at: usize) {
+        self.tell(at, |oracle, scene, _| {
+            oracle.conditions.removed.insert(at);
+            oracle.membership.handle_crash(scene.node.identity().id);
+            oracle.keys.handle_end_of_run(at);
+        });
+    }
+
+    fn announce(&mut self, from: usize) -> News {
+        let payload = Payload::new(self.next_serial(), 10);
+        let options = WriteOptions::default();
+        let write = Write { scope: Scope::Shared, key: LAST_KEY.to_vec(), change: Change::Set(payload), options };
+        let publication = Publication {
+            topic: LAST_TOPIC,
+            class: Class::Normal,
+            payload,
+            key: None,
+            expires: None,
+            is_ordered: false,
+            after: None,
+        };
+        News {
+            from,
+            write: self.call_store(from, Call::Usual, &[write]),
+            message: self.send_message(from, publication, false),
+        }
+    }
+
+    /// Checks that the remaining members have delivered the message. The oracle checks the write.
+    fn check_received(&self, News { from, message, .. }: News) -> Progress {
+        let oracle = self.oracle();
+        for (at, member) in self.members.iter().enumerate() {
+            let is_receiver =
+                at != from && member.options.config.broadcast.enabled && !oracle.conditions.removed.contains(at);
+            let has_it = message.is_none_or(|id| oracle.messages.has_delivered(at, id));
+            require!(has_it || !is_receiver, "m{at} does not deliver the last message");
+        }
+        Ok(())
+    }
+
+    /// Checks that all other members list the last one with this status.
+    fn check_listed(&self, last: usize, status: Status) -> Progress {
+        let id = self.members[last].node().identity().id;
+        for (at, member) in self.members[..last].iter().enumerate() {
+            let row = member.node().members().get(id);
+            require!(row.is_some_and(|row| row.status == status), "m{at} lists m{last} as {row:?}, not as {status:?}");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,120 @@
+//! Checks the guarantees of `docs/guarantees.md` in a cluster of honest members.
+//!
+//! The oracles log the calls that the members accept. They check safety rules after each event, turn and step, and
+//! liveness rules once the faults have ended. [`Conditions`] records the faults that exempt a run from a rule.
+
+mod aggregates;
+mod attempt;
+mod conditions;
+mod directs;
+mod keys;
+mod membership;
+mod messages;
+mod reading;
+mod replication;
+mod watch;
+
+use gossip_core::{Event, Instant, Node};
+
+use self::aggregates::Aggregates;
+pub(super) use self::attempt::{Attempt, Write};
+pub(super) use self::conditions::{Conditions, MemberSet, Network};
+use self::directs::Directs;
+use self::keys::Keys;
+use self::membership::Membership;
+use self::messages::Messages;
+pub(super) use self::messages::{JOIN_MARGIN, Publication};
+pub(super) use self::reading::Change;
+use self::replication::Replication;
+use self::watch::Watches;
+pub(super) use self::watch::check_restored;
+use super::member::Member;
+
+/// The result of a liveness check. An error says what has not happened yet.
+pub(super) type Progress = Result<(), String>;
+
+/// Returns early from a liveness check unless the condition holds.
+macro_rules! require {
+    ($condition:expr, $($message:tt)+) => {
+        if !$condition {
+            return Err(format!($($message)+));
+        }
+    };
+}
+pub(super) use require;
+
+/// One member at one moment.
+#[derive(Clone, Copy)]
+pub(super) struct Scene<'a> {
+    pub(super) now: Instant,
+    pub(super) at: usize,
+    pub(super) node: &'a Node<u64>,
+}
+
+#[derive(Default)]
+pub(super) struct Oracle {
+    pub(super) conditions: Conditions,
+    pub(super) membership: Membership,
+    pub(super) messages: Messages,
+    pub(super) directs: Directs,
+    pub(super) keys: Keys,
+    pub(super) replication: Replication,
+    pub(super) aggregates: Aggregates,
+    watches: Watches,
+}
+
+impl Oracle {
+    /// Records that a member's process is about to be replaced. `keeps_data` is whether its disk is up to date.
+    pub(super) fn handle_restart(&mut self, at: usize, keeps_data: bool, members: &[Member]) {
+        self.conditions.handle_restart(at, keeps_data);
+        self.membership.handle_restart(at, members[at].node());
+        self.messages.handle_restart(at);
+        self.directs.handle_restart(at);
+        self.keys.handle_restart(at, keeps_data, members);
+        self.replication.handle_restart(at);
+        self.watches.handle_restart(at);
+    }
+
+    pub(super) fn handle_event(&mut self, scene: Scene<'_>, event: &Event<u64>) {
+        self.conditions.handle_event(scene, event);
+        self.membership.handle_event(scene, event, &self.conditions);
+        self.messages.handle_event(scene, event, &self.conditions);
+        self.directs.handle_event(scene, event, &self.conditions);
+        self.replication.handle_event(scene, event);
+        self.watches.handle_event(scene.at, event);
+    }
+
+    /// Checks a member that has just handled a packet, a deadline or a call.
+    pub(super) fn check_turn(&mut self, now: Instant, at: usize, members: &[Member]) {
+        let scene = Scene { now, at, node: members[at].node() };
+        self.conditions.handle_turn(scene);
+        self.watches.refresh(scene, &self.keys, &self.conditions);
+        self.replication.check_turn(scene, members, &self.keys, &self.conditions);
+    }
+
+    /// Checks the rules that take time in proportion to a member's state.
+    pub(super) fn check_step(&mut self, now: Instant, members: &[Member]) {
+        for (at, member) in members.iter().enumerate().filter(|(_, it)| it.is_up_to_date(now)) {
+            let scene = Scene { now, at, node: member.node() };
+            self.membership.check_table(scene, members, &self.conditions);
+            self.watches.check_store(scene, &self.keys, &self.conditions);
+            self.keys.check_capacity(scene);
+            replication::check_stability(scene, members, &self.keys, &self.conditions);
+        }
+    }
+
+    /// Checks the outcome that a cluster must eventually reach without faults.
+    pub(super) fn check_settled(&self, now: Instant, members: &[Member]) -> Progress {
+        let scenes = members.iter().enumerate().map(|(at, member)| Scene { now, at, node: member.node() });
+        let running: Vec<Scene<'_>> = scenes.filter(|scene| !self.conditions.removed.contains(scene.at)).collect();
+        membership::check_settled(&running)?;
+        self.directs.check_settled(&running, &self.conditions)?;
+        self.messages.check_settled(&running, &self.conditions)?;
+
+        let stores = running.into_iter().filter(|scene| scene.node.config().kv.enabled);
+        let replicas: Vec<Scene<'_>> = stores.filter(|scene| !self.conditions.full.contains(scene.at)).collect();
+        self.keys.check_settled(&replicas, &self.conditions)?;
+        self.replication.check_settled(&replicas, &self.conditions)?;
+        self.aggregates.check_settled(&replicas, members.len(), &self.conditions)
+    }
+}

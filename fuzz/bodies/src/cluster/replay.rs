@@ -1,0 +1,126 @@
+//! An attacker without a key, who drops, duplicates and replays the packets of honest members.
+
+use std::collections::VecDeque;
+
+use gossip_core::internal::wire::kv::{Entry, State};
+use gossip_core::internal::wire::membership::{Claim, Probe, Record};
+use gossip_core::{Identity, Node, NodeId};
+
+use super::attacks::sections;
+use super::network::{Cluster, Flight};
+use super::packet::Packet;
+use super::security::Security;
+use crate::input::Input;
+use crate::sections::Model;
+
+const MAX_RECORDED: usize = 128;
+
+/// The latest packets that have reached a receiver or a rule, oldest first.
+#[derive(Default)]
+pub(super) struct Recorder {
+    packets: VecDeque<Recorded>,
+    pub(super) is_stopped: bool,
+}
+
+#[derive(Clone)]
+struct Recorded {
+    flight: Flight,
+    sender: Identity,
+    receiver: Identity,
+    is_accepted: bool,
+}
+
+/// The state that a replay must not add to: the live members, the keys, and the counts of handled content.
+#[derive(Debug, PartialEq)]
+struct Holdings {
+    live: Vec<NodeId>,
+    fingerprint: u64,
+    counts: [u64; 5],
+}
+
+impl Holdings {
+    fn of(node: &Node<u64>) -> Self {
+        let stats = node.stats();
+        let messages = node.broadcasts().history_len() as u64;
+        Self {
+            live: node.members().iter().filter(|row| row.status.is_live()).map(|row| row.id).collect(),
+            fingerprint: node.kv().fingerprint(),
+            counts: [
+                messages,
+                stats.broadcast_duplicates,
+                stats.kv_duplicates,
+                stats.direct_received,
+                stats.direct_duplicates,
+            ],
+        }
+    }
+}
+
+impl Cluster {
+    /// Delivers a packet as often as the rules say, and records it.
+    pub(super) fn carry(&mut self, flight: Flight) {
+        if self.recorder.is_stopped {
+            self.deliver(flight);
+            return;
+        }
+        let [sender, receiver] = [flight.from, flight.to].map(|at| self.members[at].node().identity());
+        let packet = self.attacker.has_rules().then(|| Packet::parse(&flight.bytes, flight.lane, sender, receiver));
+        let mut is_accepted = false;
+        for _ in 0..packet.flatten().map_or(1, |packet| self.attacker.copies_of(&packet)) {
+            is_accepted |= self.deliver(flight.clone());
+        }
+
+        let packets = &mut self.recorder.packets;
+        if packets.len() == MAX_RECORDED {
+            packets.pop_front();
+        }
+        packets.push_back(Recorded { flight, sender, receiver, is_accepted });
+    }
+
+    /// Sends a recorded packet again. If it is encrypted and was accepted before, it must have no effect.
+    pub(super) fn replay(&mut self, input: &mut Input<'_>) {
+        let packets = &self.recorder.packets;
+        let Some(back) = input.place(packets.len()) else { return };
+        let mut recorded = packets[packets.len() - 1 - back].clone();
+        self.disturb();
+        let to = recorded.flight.to;
+        // A node that has forgotten the sender has no replay window for it, and trusts it while joining its address.
+        let has_window = recorded.is_accepted && self.members[to].node().members().get(recorded.sender.id).is_some();
+        if self.security == Security::None || !has_window || self.members[to].is_paused {
+            self.deliver(recorded.flight);
+            return;
+        }
+
+        if input.flag() {
+            recorded.add_content(input);
+        }
+        let Flight { from, lane, source, mut bytes, .. } = recorded.flight;
+        let subject = &mut self.members[to].subject;
+        let before = Holdings::of(subject.node());
+        _ = subject.deliver(self.now, lane, source, &mut bytes);
+        assert_eq!(Holdings::of(subject.node()), before, "a replay from m{from} has changed m{to}");
+        self.settle(to);
+    }
+}
+
+impl Recorded {
+    /// Gives the packet an ack, and a new member or key, but keeps its number. It then stands for a recorded packet
+    /// whose content the receiver has since forgotten, which would take a real cluster days.
+    fn add_content(&mut self, input: &mut Input<'_>) {
+        let Self { flight, sender, receiver, .. } = self;
+        let packet = Packet::parse(&flight.bytes, flight.lane, *sender, *receiver);
+        let Some(mut packet) = packet.filter(|it| it.seal.as_ref().is_some_and(|seal| !seal.is_access())) else {
+            return;
+        };
+
+        let member = Identity::new(NodeId::from_name("forgotten"), 1);
+        let record = Record { member, incarnation: 0, claim: Claim::Alive, addr: 99, profile: 0 };
+        let state = State::Value { stamp: 1, value: b"" };
+        let entry = Entry { writer: member, counter: 1, own: false, expires: None, key: b"forgotten", state };
+        let content = if input.flag() { Model::Updates(vec![record]) } else { Model::Entries(vec![entry]) };
+        packet.sections = sections(&Model::Ack(Probe { number: 0, fingerprint: 0 }), packet.sender);
+        packet.sections.extend(sections(&content, packet.sender));
+        packet.is_full |= input.flag();
+        flight.bytes = packet.encode(flight.lane, *receiver);
+    }
+}

@@ -1,0 +1,93 @@
+//! Restarts of a member's process, with any disk and identity.
+
+use gossip_core::{Identity, NodeId};
+
+use super::member::{Disk, Member, Start};
+use super::network::Cluster;
+use super::oracle::check_restored;
+use crate::input::Input;
+use crate::snapshot::mutate;
+
+/// Starting a node costs as much as this many turns.
+const START_FUEL: isize = 20;
+
+/// What a new process finds on its disk.
+pub(super) enum Data {
+    /// Everything that the former process had.
+    Current,
+    Other(Disk),
+}
+
+impl Cluster {
+    /// Saves a member's state, or replaces its process. The new one has no data, or data that is current, old, damaged or
+    /// another member's.
+    pub(super) fn restart(&mut self, at: usize, input: &mut Input<'_>) {
+        let data = match input.below(8) {
+            0 | 1 => return self.members[at].save(self.now),
+            4 if !self.is_honest() => Data::Other(self.damage_disk(at, input)),
+            2..=4 => Data::Current,
+            5 => Data::Other(Disk::default()),
+            6 => Data::Other(self.members[input.below(self.members.len())].disk.clone()),
+            _ => Data::Other(self.members[at].disk.clone()),
+        };
+
+        let Identity { id, generation } = self.members[at].node().identity();
+        let me = match input.below(8) {
+            5 if !self.is_honest() => Identity::new(id, generation),
+            6 if !self.is_honest() => Identity::new(id, 0),
+            7 if !self.security.signs() => Identity::new(NodeId::from_name(&self.next_serial().to_string()), 1),
+            _ => Identity::new(id, generation.saturating_add(1)),
+        };
+        self.must_recover &= me.id != id || me.generation > generation;
+        let contact = (input.below(4) < 3).then(|| self.faults.address((at + 1) % self.members.len()));
+        self.replace(at, me, Vec::from_iter(contact), data);
+        if contact.is_some() && self.members[at].options.is_managed {
+            self.expect_catch_up(at);
+        }
+    }
+
+    fn damage_disk(&mut self, at: usize, input: &mut Input<'_>) -> Disk {
+        self.members[at].save(self.now);
+        let mut disk = self.members[at].disk.clone();
+        let place = input.below(disk.records.len() + 1);
+        mutate(disk.records.get_mut(place).unwrap_or(&mut disk.snapshot), input);
+        self.must_recover = false;
+        disk
+    }
+
+    pub(super) fn replace(&mut self, at: usize, me: Identity, contacts: Vec<u64>, data: Data) {
+        self.fuel -= START_FUEL;
+        let keeps_data = matches!(data, Data::Current);
+        let disk = match data {
+            Data::Current => {
+                self.members[at].save(self.now);
+                self.members[at].disk.clone()
+            }
+            Data::Other(disk) => disk,
+        };
+
+        let former = &self.members[at];
+        let start = Start { now: self.now, me, addr: self.faults.address(at), contacts };
+        let member = Member::start(&start, former.options.clone(), former.credentials.clone(), disk);
+        self.tell(at, |oracle, scene, members| {
+            if keeps_data && member.options.budget.is_none() {
+                check_restored(scene.node, member.node(), oracle.conditions.has_skew);
+            }
+            oracle.conditions.has_departure |= me.id != scene.node.identity().id;
+            oracle.handle_restart(at, keeps_data, members);
+        });
+        std::mem::replace(&mut self.members[at], member).stop();
+    }
+
+    /// Tells the oracle that a member has just started or resumed, unless a fault may keep it from catching up.
+    pub(super) fn expect_catch_up(&mut self, at: usize) {
+        if !self.faults.are_over() || self.attacker.has_rules() || self.has_rate_limit() {
+            return;
+        }
+        self.tell(at, |oracle, scene, members| {
+            if (0..members.len()).all(|other| !members[other].is_paused && !oracle.membership.is_leaving(other)) {
+                oracle.replication.expect_catch_up(scene.now, at, members, &oracle.keys);
+            }
+        });
+    }
+}
