@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use gossip_core::internal::wire::membership::{Claim, Record};
+use gossip_core::kv::{KvEvent, Scope, Version};
 use gossip_core::{Config, Event, Identity, Instant, Lane, MemberChange, MemberEvent, Node, NodeId, Roster};
 
 use super::forge::{self, ADMITS, id};
@@ -16,6 +17,8 @@ const IMPOSTOR: usize = 5;
 pub(super) const ADDRESSES: usize = 6;
 /// Content that only the liar sends.
 pub(super) const LIE: &[u8] = b"lie";
+/// Length of the public key, signature and marker that follow a signed value.
+pub(super) const SIGNATURE_LEN: usize = 104;
 /// Maximum number of packets at one moment. More than that means an endless loop.
 const MAX_BURST: usize = 10_000;
 
@@ -36,6 +39,16 @@ pub(super) struct Cluster {
     pub(super) carries_lies: [bool; HONEST],
     /// Packets from the first to the second member are lost.
     cut: Option<(usize, usize)>,
+    /// The writes of the honest members to their own namespaces.
+    pub(super) written: Vec<Written>,
+}
+
+pub(super) struct Written {
+    pub(super) version: Version,
+    pub(super) key: Vec<u8>,
+    value: Vec<u8>,
+    /// The value with its signature.
+    pub(super) signed: Vec<u8>,
 }
 
 fn honest(member: NodeId) -> Option<usize> {
@@ -60,6 +73,7 @@ impl Cluster {
             greetings: 0,
             carries_lies: [false; HONEST],
             cut: None,
+            written: Vec::new(),
         };
         (0..=LIAR).for_each(|at| cluster.start(at, 5));
         cluster
@@ -105,6 +119,17 @@ impl Cluster {
         node.set_metadata(self.now, &self.statements[at].len().to_be_bytes()).expect("short metadata");
         let record = own_record(node, 0);
         self.statements[at].push(Record { profile: record.incarnation, ..record });
+        self.poll(at);
+    }
+
+    pub(super) fn write_own_key(&mut self, at: usize, key: Vec<u8>) {
+        let Some(node) = &mut self.nodes[at] else { return };
+        let value = format!("value {:03}", self.written.len()).into_bytes();
+        let Ok(version) = node.kv_mut(self.now).set(Scope::Own(id(at)), &key, &value) else { return };
+        let snapshot = node.snapshot().to_vec();
+        let start = snapshot.windows(value.len()).position(|bytes| bytes == value).expect("the value is saved");
+        let signed = snapshot[start..][..value.len() + SIGNATURE_LEN].to_vec();
+        self.written.push(Written { version, key, value, signed });
         self.poll(at);
     }
 
@@ -205,9 +230,22 @@ impl Cluster {
                     assert_ne!(&*message.data, LIE, "{at} took a message in the name of another member");
                     self.greetings += 1;
                 }
+                Event::Kv(change) => self.check_key(at, &change),
                 Event::Left => panic!("{at} stopped"),
                 _ => (),
             }
+        }
+    }
+
+    /// Checks that a key in an honest member's namespace holds only values that its owner has written to it.
+    fn check_key(&self, at: usize, KvEvent { scope, key, .. }: &KvEvent) {
+        let Scope::Own(owner) = *scope else { return };
+        let Some(node) = self.nodes[at].as_ref().filter(|_| honest(owner).is_some()) else { return };
+        let Some(content) = node.kv().content(*scope, key) else { return };
+        let register = content.as_register().unwrap_or_else(|| panic!("{at} accepts the forged {content:?}"));
+        for (_, _, value) in register.values() {
+            let is_it = |it: &Written| it.version.node == owner && *it.key == **key && *it.value == **value;
+            assert!(self.written.iter().any(is_it), "{at} accepts {value:?} for {key:?}, which {owner} never wrote");
         }
     }
 

@@ -47,7 +47,7 @@ pub(super) fn relay(cluster: &mut Cluster, hop: usize, input: &mut Input<'_>) {
     assert!(is_own || cluster.content(to) == before, "{to} took relayed content in the name of another member");
 }
 
-fn true_envelope(cluster: &mut Cluster, to: usize) -> Envelope {
+pub(super) fn true_envelope(cluster: &mut Cluster, to: usize) -> Envelope {
     let (number, pair, to) = (cluster.next_number(to), Some((LIAR, to)), Some(cluster.identity(to)));
     Envelope { sender: cluster.identity(LIAR), full: false, to, number, pair }
 }

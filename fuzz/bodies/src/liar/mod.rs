@@ -4,6 +4,7 @@
 mod cluster;
 pub(crate) mod forge;
 mod lies;
+mod own_keys;
 
 use std::time::Duration;
 
@@ -19,14 +20,19 @@ const STEPS: usize = 48;
 /// claims to relay packets that it has made itself.
 ///
 /// # Panics
-/// If an honest member stops, considers a running member down, accepts a forged record about one, or forwards an
-/// invalid signature. Also if two honest members cannot reach each other after the last lie.
+/// If an honest member stops, considers a running member down, accepts a forged record about one or a forged
+/// value in its namespace, or forwards an invalid signature.
+/// Also if two honest members cannot reach each other after the last lie.
 pub fn liar(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let mut cluster = Cluster::new();
     for _ in 0..STEPS {
         if input.is_empty() {
             break;
+        }
+        if input.escape() {
+            own_keys::step(&mut cluster, &mut input);
+            continue;
         }
         let at = input.below(HONEST);
         match input.below(16) {
