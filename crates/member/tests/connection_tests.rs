@@ -143,16 +143,18 @@ fn a_member_that_cannot_be_tested_passes_and_gets_no_connection() {
 
 #[test]
 fn earlier_rounds_that_a_new_member_receives_do_not_keep_it_out_of_the_next() {
-    let mut world = cluster(&[Tcp; 2]);
-    for _ in 0..5 {
-        test_open_network(&mut world);
-        world.run(S);
+    for delay in [0, 500, 1100].map(Duration::from_millis) {
+        let mut world = cluster(&[Tcp; 2]);
+        for _ in 0..6 {
+            test_open_network(&mut world);
+            world.run(S);
+        }
+        start(&mut world, 2, Tcp);
+        world.wait(5 * S, |world| world.with_member(2, |_, node, _| node.stats().direct_sent) > 0);
+        world.run(delay);
+        let findings = test_open_network(&mut world).findings;
+        assert_eq!((findings.answered, findings.tcp_working), (3, 6), "{delay:?} after the first of them");
     }
-    start(&mut world, 2, Tcp);
-    world.wait(5 * S, |world| world.with_member(2, |_, node, _| node.stats().direct_sent) > 0);
-    world.run(S + S / 10);
-    let findings = test_open_network(&mut world).findings;
-    assert_eq!((findings.answered, findings.tcp_working), (3, 6));
 }
 
 #[test]

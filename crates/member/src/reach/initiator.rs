@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use gossip_core::broadcast::BroadcastError;
+use gossip_core::broadcast::{BroadcastError, SendOptions};
 use gossip_core::internal::MembersExt as _;
 use gossip_core::reserved::topic;
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
@@ -17,6 +17,9 @@ use super::{MAX_DOWN, MAX_SENDERS, MAX_TARGETS, MIN_ROUND_INTERVAL, Reach};
 /// Maximum number of links in one report: its targets, their routes, the senders of tokens and offers, the members that
 /// are down, and the reporting member.
 const MAX_LINKS: usize = 3 * MAX_TARGETS + MAX_SENDERS + MAX_DOWN + 1;
+
+/// The replacement key by which a request supersedes this member's earlier ones.
+const REQUEST_KEY: &[u8] = b"r";
 
 /// The reason why a round could not start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +77,9 @@ impl Reach {
         }
         let round = self.next_round;
         let question = RoundRequest::new(round, node.wall_clock(now), timeout);
-        node.broadcasts_mut(now).send(topic::REACH, &question.encode()).map_err(AskError::Broadcast)?;
+        // A new member receives recent broadcasts. If it ran their rounds, it would have no capacity for the next one.
+        let options = SendOptions::new().expires(timeout).key(REQUEST_KEY);
+        node.broadcasts_mut(now).send_with(options, topic::REACH, &question.encode()).map_err(AskError::Broadcast)?;
         (self.next_round, self.next_start) = (round.wrapping_add(1), now + MIN_ROUND_INTERVAL);
         let with = |wanted: fn(Status) -> bool| {
             node.members().iter().filter(|member| wanted(member.status)).map(|member| member.id).collect()
