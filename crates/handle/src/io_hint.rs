@@ -14,6 +14,9 @@ pub fn for_data_dir(error: &io::Error) -> Option<&'static str> {
              files, especially if the agent was run or the files were copied as root",
         ),
         ErrorKind::ReadOnlyFilesystem => Some("put the data directory on a file system that is mounted read-write"),
+        ErrorKind::AlreadyExists | ErrorKind::NotADirectory => {
+            Some("a file is in the place of a directory: move it, or choose another data directory")
+        }
         _ => for_any_file(error),
     }
 }

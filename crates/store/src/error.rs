@@ -105,6 +105,7 @@ mod tests {
             (Errno::ROFS, "read-write"),
             (Errno::NOSPC, "free space"),
             (Errno::DQUOT, "quota"),
+            (Errno::EXIST, "a file is in the place"),
         ] {
             assert!(error(cause).hint.unwrap().contains(advice), "{cause}");
         }
