@@ -64,6 +64,12 @@ class Cluster:
         self._cleanup.callback(agent.kill)
         return agent
 
+    def replace(self, name: str, successor: str) -> Agent:
+        """Kills an agent, and starts one with another name on its ports."""
+        self.agents.pop(name).kill()
+        self._options[successor] = self._options.pop(name)
+        return self.restart(successor)
+
     def run_in_background(self, agent: Agent, *arguments: str) -> Process:
         """Runs a command until the test ends."""
         process = agent.run_in_background(*arguments)

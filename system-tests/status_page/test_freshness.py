@@ -37,6 +37,14 @@ def test_a_lock_disappears_when_the_agent_restarts_without_it(cluster: Cluster, 
     expect_state(page, "current")
 
 
+def test_another_agent_on_the_same_port_is_not_shown_as_a_restart(cluster: Cluster, page: Page) -> None:
+    visit(page, url_of(cluster.start("a")))
+    with page.expect_event("load"):
+        cluster.replace("a", "z")
+    expect(page.locator("#agent")).to_have_text("z")
+    expect(page.locator("body")).not_to_contain_text("has restarted")
+
+
 def test_locks_are_stale_without_a_quorum(cluster: Cluster, page: Page) -> None:
     agent, other = cluster.start("a", settings=""), cluster.start("b", settings="")
     agent.run("committee", "a")

@@ -13,7 +13,9 @@ const APART = ["joining", "contact", "keyring", "isolated", "no_relay", "adverti
 const agent = new Source(async (signal) => {
   const [info, status] = await Promise.all([ask("v1/info", signal), ask("v1/status", signal)]);
   const run = `${info.id} ${info.generation}`;
-  if (agent.value && agent.value.run !== run) onRestart(agent.readAt);
+  // Nothing on the page applies to another agent that has taken over the port.
+  if (agent.value && agent.value.info.name !== info.name) location.reload();
+  else if (agent.value && agent.value.run !== run) onRestart(agent.readAt);
   if (membership.value && differsFromCounts(membership.value.list, status.members)) membership.refresh();
   addRates(info, run);
   return { info, status, run };
