@@ -146,13 +146,6 @@ fn check_queries(item: &Item) {
     item.content().dots(&mut |writer, counter| _ = expected.insert(Dot::new(*writer, counter)));
     assert!(dots(item) == expected && item.dots().len() == expected.len(), "wrong dots: {item:?}");
 
-    for &Dot { writer, counter } in &expected {
-        for (first, end) in [(counter, counter + 1), (1, counter), (counter + 1, u64::MAX)] {
-            let shows = expected.range(Dot::new(writer, first)..Dot::new(writer, end)).next().is_some();
-            assert_eq!(item.shows_any(writer, first, end), shows);
-        }
-    }
-
     if let Some((head, value)) = item.as_plain() {
         let mut plain = value.map_or(Item::deletion(head), |(stamp, value)| Item::value(head, stamp, *value));
         plain.expires = item.expires;

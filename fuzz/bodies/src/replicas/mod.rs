@@ -128,7 +128,7 @@ impl<S: State> History<S> {
         replica.state.receive(&other.state, self.forgetting != 0);
         replica.known.join(other.known);
         // A retired writer must continue under a new id.
-        if replica.state.content().census(&replica.writer, &|_| false).is_writer_retired {
+        if replica.state.content().census(&replica.writer).is_writer_retired {
             replica.writer += 1;
         }
         self.check(at);
@@ -170,6 +170,6 @@ impl<S: State> History<S> {
 
 impl<S: State> Replica<S> {
     fn revision(&self) -> u64 {
-        self.state.content().census(&self.writer, &|_| false).revision
+        self.state.content().census(&self.writer).revision
     }
 }
