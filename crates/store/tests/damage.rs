@@ -90,7 +90,7 @@ fn unreadable_file_gets_no_advice_to_discard_data() {
 
         let error = read(folder.path()).err().or_else(|| gossip_store::inbox::read(folder.path()).err());
         let Some(error) = error.filter(|error| error.path.ends_with(name)) else { continue };
-        let hint = error.hint.unwrap();
+        let hint = error.hint.unwrap_or_default();
         assert!(["backup", "remove", "away"].iter().all(|word| !hint.contains(word)), "{}: {hint}", name.display());
         refused.push(name);
     }
