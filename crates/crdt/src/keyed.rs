@@ -258,13 +258,7 @@ impl<W: Writer + Copy, T: Clone + Codec + Debug + Ord, E: Copy + Ord> Keyed<W, T
         }
         let others = self.heads.iter().filter(|other| *other != head).copied().collect();
         let content = self.content.delta(&others);
-        Some(Self {
-            heads: SmallVec::from_iter([*head]),
-            past: self.past.clone(),
-            content,
-            expires: self.expires,
-            ..Self::default()
-        })
+        Some(Self { past: self.past.clone(), content, expires: self.expires, ..Self::deletion(*head) })
     }
 
     /// The stamps of the register's values.

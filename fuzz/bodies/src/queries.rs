@@ -53,8 +53,8 @@ pub fn queries(bytes: &[u8]) {
     let mut network = machine::cluster(None);
     let is_ready = |machines: &[Machine]| machines.iter().all(|it| it.member.services.phase() == Phase::Ready);
     assert!(network.run_until(Duration::from_secs(10), is_ready), "the members do not start");
-    for at in 0..LIAR {
-        network.hosts[at].member.services.reach().enable_connection_tests([0; 16]);
+    for host in &mut network.hosts[..LIAR] {
+        host.member.services.reach().enable_connection_tests([0; 16]);
     }
 
     let mut number = 0;

@@ -29,7 +29,7 @@ impl<'a, P: Peer> AggregatesMut<'a, P> {
     }
 
     /// Contributes a value, replacing this node's previous one. The contribution remains until you withdraw it, and
-    /// survives a restart from a snapshot.
+    /// survives a restart from a snapshot. It expires if this node does not run for 16 to 24 hours.
     ///
     /// Each call makes one write to the key-value store, which is replicated to all members. In clusters larger than
     /// `kv.exact_aggregates`, updates to a numeric value are propagated by pairwise averaging instead.

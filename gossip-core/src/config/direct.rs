@@ -17,7 +17,8 @@ pub struct DirectConfig {
     /// retransmitted only if it is known to be lost.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub timeout: Duration,
-    /// Maximum number of messages in flight in total: 1 to 65 536, default 1 024. Additional messages are rejected.
+    /// Maximum number of messages in flight to other members: 1 to 65 536, default 1 024. Additional messages are
+    /// rejected.
     pub max_pending: usize,
     /// Maximum number of messages in flight to one member: 1 to 512, default 256. Additional messages are rejected.
     pub max_pending_per_peer: usize,

@@ -39,6 +39,9 @@ enum Items<K, V, const SLOTS: usize> {
 /// A node with a lower bound of its keys. The bound of a branch's first child is not used, and may be outdated.
 type Child<K, V, const SLOTS: usize> = (K, Arc<Node<K, V, SLOTS>>);
 
+/// One of the two variants of [`Items`].
+type Wrap<K, V, T, const SLOTS: usize> = fn(Vec<(K, T)>) -> Items<K, V, SLOTS>;
+
 impl<K: Ord, V, const SLOTS: usize> Tree<K, V, SLOTS> {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_none()
@@ -250,7 +253,7 @@ fn insert_and_split<K: Clone + Ord, V: Clone, T, const SLOTS: usize>(
     items: &mut Vec<(K, T)>,
     at: usize,
     item: (K, T),
-    wrap: fn(Vec<(K, T)>) -> Items<K, V, SLOTS>,
+    wrap: Wrap<K, V, T, SLOTS>,
 ) -> Option<Child<K, V, SLOTS>> {
     items.reserve_exact(1);
     items.insert(at, item);
@@ -276,7 +279,7 @@ fn append<T>(lower: &mut Vec<T>, upper: Vec<T>) {
 /// Packs sorted items into full nodes.
 fn group<K: Clone + Ord, V: Clone, T, const SLOTS: usize>(
     items: Vec<(K, T)>,
-    wrap: fn(Vec<(K, T)>) -> Items<K, V, SLOTS>,
+    wrap: Wrap<K, V, T, SLOTS>,
 ) -> Vec<Child<K, V, SLOTS>> {
     let mut nodes = Vec::with_capacity(items.len().div_ceil(MAX_WIDTH));
     let mut items = items.into_iter();

@@ -19,7 +19,8 @@ pub(crate) async fn test(state: &State, request: TestReachability) -> Result<Rea
         let members = node.members();
         let name = |id| name_of(&members, id);
         let link = |it: &Broken| BrokenLink { from: name(it.from), to: name(it.to), back: it.back };
-        let untested = |&(id, reason): &(_, Untested)| UntestedMember { member: name(id), reason: word(reason).into() };
+        let untested =
+            |&(id, reason): &(_, Untested)| filled!(UntestedMember { member: name(id), reason: word(reason).into() });
         let contested = findings.contested.iter();
         let relayed = findings.relayed.iter();
         Reachability {
