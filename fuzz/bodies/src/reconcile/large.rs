@@ -25,6 +25,8 @@ static KEYS: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
 struct Side {
     index: Index<&'static [u8]>,
     versions: Vec<Option<u8>>,
+    /// The highest number of keys that the index has had.
+    peak_len: usize,
 }
 
 pub(super) fn run(input: &mut Input<'_>) {
@@ -105,7 +107,7 @@ impl Side {
         static SIDES: [[OnceLock<Side>; CELLS.len()]; SIZES.len()] = [const { [const { OnceLock::new() }; _] }; _];
         let build = || {
             let index = Index::with_cells(HashKey::new(SECRET), CELLS[cells]);
-            let mut side = Self { index, versions: vec![None; (2 * SIZES[size]).max(SIZES[1])] };
+            let mut side = Self { index, versions: vec![None; (2 * SIZES[size]).max(SIZES[1])], peak_len: 0 };
             (0..SIZES[size]).for_each(|number| side.set(2 * number, Some(0)));
             side
         };
@@ -140,6 +142,8 @@ impl Side {
             (Some(version), _) => {
                 let inserted = self.index.insert(name, &[version]).expect("the index has room");
                 assert!(key(&self.index, inserted) == name && slot.is_none_or(|slot| slot == inserted));
+                self.peak_len = self.peak_len.max(self.index.len());
+                assert!(inserted.index() < self.peak_len, "the index does not reuse the slots of removed keys");
             }
         }
     }
