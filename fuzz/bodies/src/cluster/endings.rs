@@ -7,7 +7,7 @@ use gossip_core::Status;
 use gossip_core::broadcast::{Class, MessageId, Survey};
 use gossip_core::kv::{Quorum, Scope, Version, WriteOptions};
 
-use super::calls::LEAVE;
+use super::calls::{FORCE_LEAVE, LEAVE};
 use super::member::LAST_TOPIC;
 use super::network::Cluster;
 use super::oracle::{Change, Progress, Publication, Write, require};
@@ -28,7 +28,7 @@ const LAST_KEY: &[u8] = b"last";
 pub(super) enum Ending {
     /// The first member writes and publishes, and asks for confirmations.
     Confirm,
-    /// The last member crashes.
+    /// The last member crashes, and the first one then removes it.
     Crash,
     /// The last member writes, publishes and leaves.
     Leave,
@@ -90,6 +90,12 @@ impl Cluster {
         self.remove(at);
         self.members[at].is_paused = true;
         self.eventually(timeout, |cluster| cluster.check_listed(at, Status::Down));
+
+        let id = self.members[at].node().identity().id;
+        self.report_command(0, FORCE_LEAVE, id);
+        self.members[0].subject.run(|node| node.force_leave(self.now, id)).expect("it is listed as down");
+        self.settle(0);
+        self.eventually(SETTLE_TIME, |cluster| cluster.check_listed(at, Status::Left));
     }
 
     fn leave(&mut self, at: usize) {

@@ -4,7 +4,7 @@ use gossip_core::{Identity, NodeId};
 
 use super::member::{Disk, Member, Start};
 use super::network::Cluster;
-use super::oracle::check_restored;
+use super::oracle::{check_restored, check_restored_ttls};
 use crate::input::Input;
 use crate::snapshot::mutate;
 
@@ -69,14 +69,26 @@ impl Cluster {
         let former = &self.members[at];
         let start = Start { now: self.now, me, addr: self.faults.address(at), contacts };
         let member = Member::start(&start, former.options.clone(), former.credentials.clone(), disk);
+        if self.is_honest() && keeps_data && member.options.budget.is_none() {
+            self.check_restart(at, &member);
+        }
         self.tell(at, |oracle, scene, members| {
-            if keeps_data && member.options.budget.is_none() {
-                check_restored(scene.node, member.node(), oracle.conditions.has_skew);
-            }
             oracle.conditions.has_departure |= me.id != scene.node.identity().id;
             oracle.handle_restart(at, keeps_data, members);
         });
         std::mem::replace(&mut self.members[at], member).stop();
+    }
+
+    /// Compares a member's keys with those of the process that is about to replace it.
+    fn check_restart(&mut self, at: usize, successor: &Member) {
+        let has_skew = self.oracle().conditions.has_skew;
+        let former = &mut self.members[at].subject;
+        check_restored(former.node(), successor.node(), has_skew);
+        if !has_skew {
+            // Opening the store brings its clock up to date.
+            former.run(|node| _ = node.kv_mut(self.now));
+            check_restored_ttls(former.node(), successor.node());
+        }
     }
 
     /// Tells the oracle that a member has just started or resumed, unless a fault may keep it from catching up.

@@ -13,6 +13,8 @@ use crate::cluster::setup::MAX_MEMBERS;
 
 /// A loss is reported only for messages that were published this long after the receiver joined.
 pub(in crate::cluster) const JOIN_MARGIN: Duration = Duration::from_millis(1200);
+/// A member that skips old payloads still gets those of this age. The margin of a second must also cover inexact ages.
+const MAX_UNSKIPPED_AGE: Duration = Duration::from_millis(500);
 /// A payload up to this length fits into the smallest datagram.
 const MAX_SMALL_LEN: usize = 100;
 /// While fewer messages and bytes than this have been published, no member has had to evict any.
@@ -59,7 +61,6 @@ struct Receiver {
     /// The dependencies of delivered messages, with the time at which the dependent message was published.
     dependencies: BTreeMap<MessageId, Instant>,
     surveys: BTreeSet<MessageId>,
-    skips_payloads: bool,
 }
 
 #[derive(Default)]
@@ -94,7 +95,7 @@ impl Messages {
             let has_joined = receiver.joined_at.is_some_and(|joined| joined + JOIN_MARGIN <= now);
             if !subscribes(member.node(), publication.topic) {
                 outsiders.insert(to);
-            } else if has_joined && !receiver.skips_payloads {
+            } else if has_joined {
                 audience.insert(to);
             }
         }
@@ -129,13 +130,13 @@ impl Messages {
         self.receivers[at].surveys.insert(id);
     }
 
-    /// Records that a member has changed its topics, or has begun to skip payloads.
-    pub(in crate::cluster) fn handle_selection(&mut self, Scene { at, node, .. }: Scene<'_>, skips_payloads: bool) {
+    /// Records that a member has changed its topics, or skips the payloads that were published until now.
+    pub(in crate::cluster) fn handle_selection(&mut self, Scene { now, at, node }: Scene<'_>, skips_payloads: bool) {
         self.selective.insert(at);
-        self.receivers[at].skips_payloads |= skips_payloads;
         for message in self.log.values_mut() {
             message.outsiders.remove(at);
-            if skips_payloads || !subscribes(node, message.publication.topic) {
+            let may_skip = skips_payloads && now.since(message.time) > MAX_UNSKIPPED_AGE;
+            if may_skip || !subscribes(node, message.publication.topic) {
                 message.audience.remove(at);
             }
         }

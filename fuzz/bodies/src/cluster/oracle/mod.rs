@@ -27,7 +27,7 @@ pub(super) use self::messages::{JOIN_MARGIN, Publication};
 pub(super) use self::reading::Change;
 use self::replication::Replication;
 use self::watch::Watches;
-pub(super) use self::watch::check_restored;
+pub(super) use self::watch::{check_restored, check_restored_ttls};
 use super::member::Member;
 
 /// The result of a liveness check. An error says what has not happened yet.

@@ -1,6 +1,7 @@
 //! What a reader of the store may see at any moment, also during faults and after a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use gossip_core::kv::{Kv, KvEvent, Scope, StoredKey};
 use gossip_core::reserved::key::{AGGREGATES, is_internal};
@@ -12,6 +13,9 @@ use super::reading::Reading;
 use super::{Conditions, Scene};
 use crate::cluster::payload::Payload;
 use crate::cluster::setup::MAX_MEMBERS;
+
+/// The disk has TTLs and clock readings in milliseconds, and a restart may round each of them.
+const MAX_ROUNDING: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
 pub(super) struct Watches([Watch; MAX_MEMBERS]);
@@ -150,5 +154,14 @@ pub(in crate::cluster) fn check_restored(former: &Node<u64>, restored: &Node<u64
         // The disk has TTLs in milliseconds.
         let is_extended = after.map(|ttl| ttl.as_millis()) > before.map(|ttl| ttl.as_millis() + 1);
         assert!(!is_extended, "a restart has extended the TTL of {stored:?} from {before:?}");
+    }
+}
+
+/// Checks that such a restart has shortened no TTL. The former node must have run the maintenance that is due.
+pub(in crate::cluster) fn check_restored_ttls(former: &Node<u64>, restored: &Node<u64>) {
+    for stored in application_keys(&former.kv()).filter(|stored| !stored.ends_with_run()) {
+        let Some(before) = stored.expires_in() else { continue };
+        let after = restored.kv().expires_in(stored.scope(), stored.key()).unwrap_or_default();
+        assert!(before <= after + MAX_ROUNDING, "a restart has shortened the TTL of {stored:?} to {after:?}");
     }
 }
