@@ -77,11 +77,20 @@ impl Cluster {
         packets.push_back(Recorded { flight, sender, receiver, is_accepted });
     }
 
-    /// Sends a recorded packet again. If it is encrypted and was accepted before, it must have no effect.
+    /// Sends one of the recorded packets again, or all of them.
     pub(super) fn replay(&mut self, input: &mut Input<'_>) {
         let packets = &self.recorder.packets;
-        let Some(back) = input.place(packets.len()) else { return };
-        let mut recorded = packets[packets.len() - 1 - back].clone();
+        if input.escape() {
+            for recorded in packets.clone() {
+                self.replay_packet(recorded, &mut Input::new(input.rest()));
+            }
+        } else if let Some(back) = input.place(packets.len()) {
+            self.replay_packet(packets[packets.len() - 1 - back].clone(), input);
+        }
+    }
+
+    /// If the packet is encrypted and was accepted before, it must have no effect.
+    fn replay_packet(&mut self, mut recorded: Recorded, input: &mut Input<'_>) {
         self.disturb();
         let to = recorded.flight.to;
         // A node that has forgotten the sender has no replay window for it, and trusts it while joining its address.

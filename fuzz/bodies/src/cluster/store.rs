@@ -79,6 +79,7 @@ impl Cluster {
             _ => (Call::Usual, Scope::Shared, options),
         };
 
+        let is_awaited = input.escape();
         key.push(0);
         for place in 0..count {
             // Some bursts write one key, with a different element each time.
@@ -94,7 +95,10 @@ impl Cluster {
                 writes.push(Write { scope, key: OTHER_KEY.to_vec(), change, options });
             }
             self.charge(at, key.len() + len);
-            self.call_store(at, call, &writes);
+            if let Some(version) = self.call_store(at, call, &writes).filter(|_| is_awaited) {
+                self.await_acks(at, version, Quorum::All);
+                self.settle(at);
+            }
         }
     }
 
