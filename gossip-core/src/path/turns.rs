@@ -68,6 +68,11 @@ impl Turns {
         self.late.filter(|late| !late.is_stall).map_or(Duration::ZERO, |late| late.gap)
     }
 
+    /// Whether the loop has yet to recover from a stall or from being slow.
+    pub(crate) fn is_late(&self) -> bool {
+        self.late.is_some()
+    }
+
     /// Whether the packets being read now may have been delayed by a stall.
     pub(crate) fn has_just_stalled(&self, now: Instant) -> bool {
         self.late.is_some_and(|late| late.is_stall && now < late.grace_until)

@@ -19,7 +19,12 @@ impl<P: Peer> Membership<P> {
     /// their decisions for a grace period.
     pub(crate) fn begin_turn(&mut self, cx: &mut Cx<'_, P>, due: Instant) {
         let grace = cx.config.membership.probe_timeout;
-        if !cx.table.paths.own_delay.turns.record(cx.now, due, grace) {
+        let turns = &mut cx.table.paths.own_delay.turns;
+        let was_late = turns.is_late();
+        if !turns.record(cx.now, due, grace) {
+            if was_late && !turns.is_late() {
+                self.shorten_checks(cx);
+            }
             return;
         }
         explain!(INFO, late_by = ?cx.now.since(due), "failure detection postponed: `handle_timeout` was called late");
@@ -39,6 +44,18 @@ impl<P: Peer> Membership<P> {
         for index in postponed {
             if self.is_running() && cx.table.live_row(index).is_some() {
                 self.queue_ping(cx, index, None);
+            }
+        }
+    }
+
+    /// Limits the timeouts that were fitted to a slow loop, now that it has recovered. Two pauses in a row look like
+    /// such a loop, so a probe could otherwise wait for longer than both together.
+    fn shorten_checks(&mut self, cx: &Cx<'_, P>) {
+        let probed: SmallVec<MemberIndex, 8> = self.checks.iter_mut().map(|check| check.index).collect();
+        for index in probed.into_iter().filter(|index| cx.table.live_row(*index).is_some()) {
+            let timeout = super::suspicion_timeout(cx, index);
+            if self.checks.get(cx.table, index).is_some_and(|check| check.deadline > cx.now + timeout) {
+                self.set_check_timer(cx, index, timeout);
             }
         }
     }
