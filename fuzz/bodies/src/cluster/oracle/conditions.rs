@@ -110,6 +110,11 @@ impl Conditions {
         self.has_departure || self.fault_time(scene.now) >= scene.node.config().membership.forget_after / 2
     }
 
+    /// Whether a joining member's contacts may never answer, because they do not exist or have moved.
+    pub(super) fn may_lack_contacts(&self) -> bool {
+        self.has_wrong_contacts || self.has_moved && (self.is_cold || !self.restarted.is_empty())
+    }
+
     /// Returns when all copies of a key or a message have expired. Time in transit does not count towards a TTL, and a
     /// recent broadcast is sent without its age.
     pub(super) fn last_expiry(&self, deadline: Instant) -> Instant {

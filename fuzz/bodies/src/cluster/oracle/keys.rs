@@ -148,7 +148,11 @@ impl Keys {
         let log = &self.logs[name];
         let heads = node.kv().versions(*scope, key);
         let is_earlier = |head: &Version| self.places.get(head).is_some_and(|(_, other)| other < index);
-        let may_be_gone = heads.is_empty() && log.writes[*index].change.is_removal();
+        // A stable removal leaves no head, even if a concurrent write keeps the key.
+        let is_concurrent = |head: &Version| {
+            self.places.get(head).is_some_and(|(_, other)| !log.writes[*other].replaced_by.contains(index))
+        };
+        let may_be_gone = log.writes[*index].change.is_removal() && heads.iter().all(is_concurrent);
         *index + 1 < log.writes.len() || log.has_ttl() || may_be_gone || !heads.iter().all(is_earlier)
     }
 

@@ -101,7 +101,8 @@ impl Messages {
         }
 
         if publication.key.is_some() {
-            let earlier = self.log.range_mut(MessageId { sequence: 0, ..id }..id).map(|(_, message)| message);
+            let earlier =
+                self.log.range_mut(MessageId { generation: 0, sequence: 0, ..id }..id).map(|(_, message)| message);
             for old in earlier.filter(|it| it.publication.key == publication.key) {
                 if old.publication.topic == publication.topic {
                     old.withdraw(id);

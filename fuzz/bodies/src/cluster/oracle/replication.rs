@@ -114,7 +114,7 @@ impl Replication {
         for &Scene { now, at, node } in replicas {
             let completeness = node.kv_completeness(now);
             let is_complete = completeness == Completeness::Complete;
-            require!(is_complete || conditions.has_wrong_contacts, "the keys of m{at} stay {completeness:?}");
+            require!(is_complete || conditions.may_lack_contacts(), "the keys of m{at} stay {completeness:?}");
             require!(node.kv().fingerprint() == replicas[0].node.kv().fingerprint(), "m{at} has another fingerprint");
 
             // A member without a store never acknowledges a write.
