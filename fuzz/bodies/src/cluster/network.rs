@@ -25,6 +25,8 @@ const TURN_BYTES: usize = 1024;
 const JOIN_TIME: Duration = Duration::from_millis(400);
 /// Honest members wait until all have joined, which takes two seconds with invites.
 const MAX_JOIN_TIME: Duration = Duration::from_secs(30);
+/// Extra fuel that is lent for that time, because members with a rate limit take many turns to join.
+const JOIN_FUEL: isize = 100 * FUEL;
 
 /// A packet in flight.
 #[derive(Clone)]
@@ -106,8 +108,10 @@ impl Cluster {
             return self.run(JOIN_TIME);
         }
         let has_joined = |members: &[Member]| members.iter().all(|it| it.node().members().live() == members.len());
+        self.fuel += JOIN_FUEL;
         assert!(self.run_until(MAX_JOIN_TIME, has_joined), "the members do not join");
         self.run(JOIN_MARGIN);
+        self.fuel -= JOIN_FUEL;
     }
 
     pub(super) fn is_honest(&self) -> bool {

@@ -71,6 +71,8 @@ pub(in crate::cluster) struct Conditions {
     pub(in crate::cluster) has_wrong_contacts: bool,
     /// Whether a member has restarted without its latest data.
     pub(in crate::cluster) has_lost_disk: bool,
+    /// Whether a member has raised its generation, and may have had no room to write its ephemeral keys again.
+    pub(in crate::cluster) has_renewal_without_room: bool,
     /// Whether any member has reported another as suspected or down.
     pub(super) has_suspicion: bool,
     /// The members that have restarted, left or raised their generation.

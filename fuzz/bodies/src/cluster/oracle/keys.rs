@@ -157,7 +157,7 @@ impl Keys {
     }
 
     /// Whether the writes so far could reach one of a node's limits.
-    fn may_fill(&self, node: &Node<u64>) -> bool {
+    pub(in crate::cluster) fn may_fill(&self, node: &Node<u64>) -> bool {
         let config = node.config();
         config.memory.is_some()
             || self.logs.len() >= config.kv.max_entries / 4

@@ -93,7 +93,7 @@ impl Watches {
             let deadline = keys.log(stored.scope(), stored.key()).and_then(|log| log.deadline());
             let is_overdue = deadline.is_some_and(|deadline| conditions.last_expiry(deadline) < now);
             assert!(!is_overdue || conditions.has_skew, "m{at} shows {stored:?} after its TTL");
-            check_run(scene, &stored);
+            check_run(scene, &stored, conditions);
         }
 
         let watch = &mut self.0[at];
@@ -119,7 +119,7 @@ impl Watch {
         }
 
         let Some(stored) = node.kv().key(scope, key) else { return };
-        check_run(scene, &stored);
+        check_run(scene, &stored, conditions);
         if let Some(deadline) = log.deadline().filter(|_| !conditions.has_skew) {
             let is_extended = stored.expires_in().is_none_or(|ttl| conditions.last_expiry(deadline) < now + ttl);
             assert!(!is_extended, "m{at} has extended the TTL of {stored:?}");
@@ -131,11 +131,12 @@ impl Watch {
 }
 
 /// Checks that a key is not an ephemeral key of an earlier generation than the one that the member lists.
-fn check_run(Scene { at, node, .. }: Scene<'_>, stored: &StoredKey<'_>) {
+fn check_run(Scene { at, node, .. }: Scene<'_>, stored: &StoredKey<'_>, conditions: &Conditions) {
     let (Scope::Own(owner), true) = (stored.scope(), stored.ends_with_run()) else { return };
     let listed = node.members().get(owner).map(|row| row.generation);
     let written = stored.versions().iter().map(|version| version.generation()).max();
-    assert!(listed <= written, "m{at} shows {stored:?} with the generation {listed:?}");
+    let is_current = listed <= written || conditions.has_renewal_without_room;
+    assert!(is_current, "m{at} shows {stored:?} with the generation {listed:?}");
 }
 
 fn read_all(kv: &Kv<'_>, filter: impl Fn(&StoredKey<'_>) -> bool) -> BTreeMap<Name, Reading> {
