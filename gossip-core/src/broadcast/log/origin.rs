@@ -304,7 +304,8 @@ impl Origin {
         let asked = self.asked.unwrap_or(Instant::ZERO);
         let is_over = |since: Instant| now >= asked.max(since) + timeout;
         if self.late_start.take_if(|since| is_over(*since)).is_some() && overflows {
-            self.from = self.from.max(self.lowest);
+            // Any holes between the lowest message and the first one that arrived are losses too.
+            self.from = self.lowest;
             let last = core::mem::take(&mut self.lowest) - 1;
             return Some((1, last, last));
         }
