@@ -133,7 +133,7 @@ ROWS = [
     constant("HTTP: increment a map's field, at the writer", _change_one("map", _WRITER), _ELEMENTS),
     constant("HTTP: increment a map's field, at two receivers", _change_one("map", _RECEIVERS), _ELEMENTS),
     # The journal stores the whole map.
-    by_amount("HTTP: increment a map's field, with disks", _change_one("map", _WRITER, _on_disks), 1000, 10, 5.6),
+    by_amount("HTTP: increment a map's field, with disks", _change_one("map", _WRITER, _on_disks), 1000, 10, 3),
     linear("HTTP: read a set", _read("set"), _ELEMENTS),
     linear("HTTP: read a map", _read("map"), _ELEMENTS),
     linear("HTTP: write a whole set to two members", _write_whole_set, _ELEMENTS // 2),
