@@ -31,7 +31,7 @@ fn members_that_all_hear_each_other_are_said_to() {
     assert_eq!((code, &answer["reachable"], &answer["working"]), (0, &true.into(), &12.into()), "{answer}");
     assert_eq!((&answer["asked"], &answer["answered"], &answer["sampled"]), (&4.into(), &4.into(), &false.into()));
     let text = first.run(&["reachability"]).ok().stdout;
-    assert_eq!(text, "everybody is reachable: asked 4, answered 4, working links 12, working TCP connections 12\n");
+    assert_eq!(text, "everybody is reachable: asked 4, answered 4, working links 12\n");
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn a_member_without_tcp_passes_and_is_named_as_not_tested() {
     let untested = json!([{ "member": "c", "reason": "disabled" }]);
     finds(&others[1], 0, |answer| answer["tcp_working"] == 2 && answer["tcp_untested"] == untested);
     let notes = first.run(&["reachability", "--timeout", "20s"]).ok().stderr;
-    assert_eq!(notes, "TCP was not tested for c: configured without TCP\n");
+    assert_eq!(notes, "TCP was not tested for c: configured without TCP\nworking TCP connections: 2\n");
 }
 
 #[test]
