@@ -78,7 +78,7 @@ compare_servers() {
     for program in etcd nats-server redis-server strace; do
         need "$program" "Debian has etcd-server, nats-server, redis-server and strace"
     done
-    [ -n "${GOSSIP_BIN:-}" ] || cargo build --locked --release -p gossip-cli -p gossip-bench-member
+    [ -n "${GOSSIP_BIN:-}" ] || cargo build --locked --release -p gossip-cli -p gossip-bench-interfaces
     read -ra options <<< "${COMPARE:---rounds $(size 1 5) --seconds $(size 0.3 1)}"
     run_comparison compare "${GOSSIP_BIN:-$gossip}" "${options[@]}"
 }

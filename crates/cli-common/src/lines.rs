@@ -29,7 +29,7 @@ impl Lines {
     }
 
     fn of(reader: impl BufRead + Send + 'static, name: String, max: u64, what: &'static str) -> Result<Self, Failure> {
-        let reader = gossip_text::utf8_reader(reader).map_err(|error| unreadable(&name, &error))?;
+        let reader = gossip_mesh::internal::utf8_reader(reader).map_err(|error| unreadable(&name, &error))?;
         Ok(Self { reader, name, what, max, number: 0, is_after_cr: false, is_over: false })
     }
 

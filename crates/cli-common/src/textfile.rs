@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use gossip_text::Reason;
+use gossip_mesh::internal::Reason;
 
 use crate::exit::Failure;
 use crate::input::Input;
@@ -20,7 +20,7 @@ pub fn read_from(mut input: Input, max: u64, what: &str) -> Result<String, Failu
 /// Decodes text and removes its byte-order mark. Error messages begin with `name`.
 pub fn decode(bytes: &[u8], name: &str) -> Result<String, Failure> {
     let mut text = String::new();
-    let Err(error) = gossip_text::decode_into(bytes, &mut text) else { return Ok(text) };
+    let Err(error) = gossip_mesh::internal::decode_into(bytes, &mut text) else { return Ok(text) };
 
     let found = match error.reason {
         Reason::Utf8(offset) => bytes.get(offset).map(|byte| format!(" (byte 0x{byte:02x})")),
@@ -32,7 +32,7 @@ pub fn decode(bytes: &[u8], name: &str) -> Result<String, Failure> {
 /// Whether [`decode`] refuses these bytes, whatever follows them. Their last character may be incomplete.
 fn is_binary(beginning: &[u8]) -> bool {
     const MAX_CHAR_LEN: usize = 4;
-    let reason = gossip_text::decode_into(beginning, &mut String::new()).map_err(|error| error.reason);
+    let reason = gossip_mesh::internal::decode_into(beginning, &mut String::new()).map_err(|error| error.reason);
     matches!(reason, Err(Reason::Utf8(offset)) if offset + MAX_CHAR_LEN <= beginning.len())
 }
 

@@ -238,7 +238,7 @@ fn hooks(file: &File, flag: &str) -> Result<Hooks, Failure> {
 mod tests {
     #[test]
     fn every_proposal_of_tune_is_a_valid_configuration() {
-        for text in gossip_cli_sim::tune::candidates() {
+        for text in crate::tune::candidates() {
             super::in_effect(&text).unwrap_or_else(|error| panic!("{error:?} in {text}"));
         }
     }

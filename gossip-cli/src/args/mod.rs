@@ -7,20 +7,24 @@ mod direct;
 pub(crate) mod help;
 mod invite;
 mod keys;
+#[cfg(feature = "sim")]
+mod maelstrom;
 mod reference;
+#[cfg(feature = "sim")]
+mod sim;
 mod snapshot;
 mod status;
 mod tasks;
 mod top;
 mod trust;
+#[cfg(feature = "sim")]
+mod tune;
 
 use std::path::PathBuf;
 
 use clap::builder::Resettable;
 use clap::{Parser, Subcommand};
 use gossip_cli_common::duration;
-#[cfg(feature = "sim")]
-use gossip_cli_sim::args::{MaelstromArgs, SimCommand, TuneArgs};
 use gossip_core::NodeId;
 use gossip_demo::DemoArgs;
 
@@ -37,12 +41,18 @@ pub(crate) use keys::{
     DeleteArgs, DiffArgs, ElementsArgs, ExportArgs, GetArgs, HowArgs, ImportArgs, IncrArgs, ListArgs, ResolveArgs,
     SetArgs, SetType, SiblingsArgs, WatchArgs,
 };
+#[cfg(feature = "sim")]
+pub(crate) use maelstrom::{MaelstromArgs, Workload};
 pub(crate) use reference::{CompletionsArgs, ManArgs};
+#[cfg(feature = "sim")]
+pub(crate) use sim::{Seeds, Setting, SimCommand, SimFloorsArgs, SimRunArgs, SimWeatherArgs};
 pub(crate) use snapshot::SnapshotCommand;
 pub(crate) use status::{AggregateArgs, ContributeArgs};
 pub(crate) use tasks::{CardCommand, Choice, FinishArgs, SubmitArgs, TakeArgs, TaskCommand, TasksArgs, WorkArgs};
 pub(crate) use top::TopArgs;
 pub(crate) use trust::{OwnersArgs, TrustArgs, Verdict};
+#[cfg(feature = "sim")]
+pub(crate) use tune::TuneArgs;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -30,3 +30,5 @@ pub use crate::messages::stored::StoredMessage;
 pub use crate::queries::name::check_name;
 #[cfg(feature = "encryption")]
 pub use crate::secrets::text::{key_names, read_secret};
+#[cfg(feature = "encryption")]
+pub use crate::text::{DecodeError, Reason, decode_into, decode_lossy, utf8_reader};

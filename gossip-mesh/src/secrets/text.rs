@@ -55,7 +55,7 @@ pub fn read_secret(path: &Path, name: &str, hint: &str) -> Result<Zeroizing<Stri
 /// Decodes a secret in UTF-8 or UTF-16, without its byte-order mark.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Zeroizing<String>> {
     let mut text = Zeroizing::new(String::new());
-    gossip_text::decode_into(bytes, &mut text)
+    crate::text::decode_into(bytes, &mut text)
         .map_err(|error| Error::invalid(error.to_string()).hint("save it as UTF-8"))?;
     Ok(text)
 }

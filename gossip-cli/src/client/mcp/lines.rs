@@ -23,7 +23,7 @@ pub(super) enum Line {
 
 /// Parses a line. Characters that were cut in half, in UTF-8 or in UTF-16, become U+FFFD.
 pub(super) fn parse(line: &[u8]) -> Line {
-    let mut text = gossip_text::decode_lossy(line).trim().to_owned();
+    let mut text = gossip_mesh::internal::decode_lossy(line).trim().to_owned();
     if text.is_empty() {
         return Line::Ignored;
     }

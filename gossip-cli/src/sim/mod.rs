@@ -25,7 +25,7 @@ const MAX_SEEDS: u64 = 100_000;
 /// Number of steps on the progress bar for one seed.
 const STEPS: u64 = 100;
 
-pub fn run(command: SimCommand, json: bool) -> Result<(), Failure> {
+pub(crate) fn run(command: SimCommand, json: bool) -> Result<(), Failure> {
     match command {
         SimCommand::Run(args) => run_scenario(&args, json),
         SimCommand::List => list(json),

@@ -29,7 +29,7 @@ const WAITING: usize = 1024;
 const MAX_LINE: u64 = 1 << 20;
 
 /// Runs a node until standard input ends.
-pub fn run(args: &MaelstromArgs) -> Result<(), Failure> {
+pub(crate) fn run(args: &MaelstromArgs) -> Result<(), Failure> {
     let (to, lines) = sync_channel(WAITING);
     let input = Lines::new(Input::file_or_stdin(Path::new("-"))?, MAX_LINE, "a message")?;
     gossip_cli_common::task::spawn_thread(move || input.map(|line| text(line?)).try_for_each(|line| to.send(line)))?;

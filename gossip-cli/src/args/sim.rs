@@ -28,7 +28,7 @@ Examples:
 const LIST_EXAMPLES: &str = "Examples:\n  gossip sim list\n  gossip sim list --json";
 
 #[derive(Debug, Subcommand)]
-pub enum SimCommand {
+pub(crate) enum SimCommand {
     /// Run a scenario, once for each seed
     Run(SimRunArgs),
     /// List the built-in scenarios
@@ -50,7 +50,7 @@ pub enum SimCommand {
 
 #[derive(Args, Debug)]
 #[command(after_help = WEATHER_EXAMPLES)]
-pub struct SimWeatherArgs {
+pub(crate) struct SimWeatherArgs {
     /// Check this scenario against the same bounds, instead of randomly generated networks
     #[arg(value_name = "FILE|NAME")]
     pub(crate) scenario: Option<String>,
@@ -77,7 +77,7 @@ pub struct SimWeatherArgs {
 }
 
 #[derive(Args, Debug)]
-pub struct SimFloorsArgs {
+pub(crate) struct SimFloorsArgs {
     /// Seeds to run: N, or A..B (inclusive). Default: as set for each scenario
     #[arg(long, value_name = "A..B")]
     pub(crate) seeds: Option<Seeds>,
@@ -94,7 +94,7 @@ pub struct SimFloorsArgs {
 
 #[derive(Args, Debug)]
 #[command(after_help = RUN_EXAMPLES)]
-pub struct SimRunArgs {
+pub(crate) struct SimRunArgs {
     /// Scenario file, or the name of a built-in scenario
     #[arg(value_name = "FILE|NAME")]
     pub(crate) scenario: String,

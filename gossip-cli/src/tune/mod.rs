@@ -17,7 +17,7 @@ use crate::{output, sim};
 use trial::{Outcome, Trial};
 
 /// Runs all trials, and proposes the best one.
-pub fn run(args: &TuneArgs, json: bool) -> Result<(), Failure> {
+pub(crate) fn run(args: &TuneArgs, json: bool) -> Result<(), Failure> {
     // The runs take minutes, so fail early if the path is invalid.
     let mut plot = match &args.plot {
         Some(path) => Some((path, File::create(path).map_err(|error| unwritable(path, &error))?)),
@@ -102,7 +102,7 @@ fn unreachable(outcomes: &[Outcome], args: &TuneArgs) -> Failure {
 }
 
 /// The configuration files among which the command chooses.
-pub fn candidates() -> Vec<String> {
+pub(crate) fn candidates() -> Vec<String> {
     Trial::all().into_iter().map(|trial| trial.config()).collect()
 }
 

@@ -1,6 +1,4 @@
 //! Turns bytes into text. Text is UTF-8 unless it starts with the byte-order mark of UTF-16, and no encoding is guessed.
-//!
-//! This is not a public interface, and may change in any version.
 
 mod stream;
 mod whole;

@@ -17,7 +17,7 @@ The process is one node. It reads messages from standard input and writes messag
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub struct MaelstromArgs {
+pub(crate) struct MaelstromArgs {
     /// Workload that Maelstrom runs
     #[arg(value_name = "WORKLOAD")]
     pub(crate) workload: Workload,

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
-use crate::Reason;
+use super::Reason;
 
 const MAX_MARK_LEN: usize = 3;
 /// Maximum number of bytes of UTF-8 that one step decodes.

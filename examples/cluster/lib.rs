@@ -1,26 +1,10 @@
 //! The cluster layer of a service, of the kind that is often built on chitchat. Each member advertises keys that end with
 //! its process, and says when it is ready for requests. The rest of the service follows a stream of the ready members.
 //!
-//! ```no_run
-//! use futures_lite::StreamExt;
-//! use gossip_adapter_tokio_udp::{Config, Options, bind};
-//! use gossip_example_cluster::{Change, Cluster};
-//!
-//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! let node = bind("127.0.0.1:7280".parse()?, Options::named("searcher-1", Config::lan())).await?;
-//! let cluster = Cluster::join(node, ["127.0.0.1:7281"]);
-//! cluster.set("shard/7", "open")?;
-//! cluster.set_ready(true)?;
-//!
-//! let mut changes = cluster.changes();
-//! while let Some(change) = changes.next().await {
-//!     match change {
-//!         Change::Added(member) | Change::Updated(member) => println!("{} has {:?}", member.name, member.keys),
-//!         Change::Removed(member) => println!("{} is gone", member.name),
-//!     }
-//! }
-//! # Ok(()) }
-//! ```
+//! `tests.rs` shows how a service uses it.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

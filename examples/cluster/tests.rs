@@ -5,8 +5,9 @@ use std::time::Duration;
 use futures_lite::{Stream, StreamExt};
 use gossip_adapter_tokio_udp::testing::Network;
 use gossip_adapter_tokio_udp::{Config, Options};
-use gossip_example_cluster::{Change, Cluster};
 use tokio::time::timeout;
+
+use crate::{Change, Cluster};
 
 async fn start(net: &Network, name: &str) -> Cluster {
     let node = net.bind(Options::named(name, Config::lan())).await.unwrap();

@@ -20,7 +20,7 @@ the exit code is 1.";
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub struct TuneArgs {
+pub(crate) struct TuneArgs {
     /// Number of members, 8 to 5000
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(8..=5000))]
     pub(crate) nodes: u32,
