@@ -11,10 +11,10 @@ source fuzz/common.sh
 groups=(
     'decoders' '/wire/|reconcile/src/(codec|message)|crdt/src/codec|(query|reach)/message|snapshot/file|log/record|registry/command|handle/src/frame'
     'core' 'gossip-core/src/'
-    'tasks' 'crates/tasks/src/'
-    'committee' 'crates/committee/src/'
-    'member' 'crates/member/src/'
-    'store' 'crates/store/src/'
+    'tasks' 'layers/tasks/src/'
+    'committee' 'layers/committee/src/'
+    'member' 'layers/member/src/'
+    'store' 'drivers/store/src/'
 )
 out=fuzz/coverage
 
@@ -57,5 +57,5 @@ for ((at = 0; at < ${#groups[@]}; at += 2)); do
         $1 ~ files { all += $2; hit += $3 }
         END { if (all) printf "| %s | %d | %.1f %% |\n", name, all, 100 * hit / all }' "$out/lines"
 done
-grep -E '^(gossip-core|crates/(tasks|committee|member|store|reconcile))/' "$out/lines" |
+grep -E '^(gossip-core|layers|drivers/store|datatypes/reconcile)/' "$out/lines" |
     awk '$3 < $2 / 2 { printf "| `%s` | %d | %.0f %% |\n", $1, $2, 100 * $3 / $2 }'

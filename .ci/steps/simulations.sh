@@ -35,7 +35,7 @@ thresholds_scale() {
 random_thin() {
     local scenario stream
     build_binary
-    for scenario in crates/sim/scenarios/thin/*.toml; do
+    for scenario in sim/scenarios/thin/*.toml; do
         for stream in true false; do
             "$gossip" sim run "$scenario" --set "network.stream=$stream" --seeds "1..$(size 5 150)" > /dev/null
             printf '%s, stream = %s: all promises kept\n' "$scenario" "$stream"

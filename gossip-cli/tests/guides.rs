@@ -157,7 +157,7 @@ fn each_link_leads_to_a_file_and_a_heading() {
         "CHANGELOG.md",
         "CONTRIBUTING.md",
         "benches/README.md",
-        "crates/sim/tests/counts.md",
+        "sim/tests/counts.md",
         "examples/README.md",
     ];
 

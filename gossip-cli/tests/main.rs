@@ -2,7 +2,7 @@
 
 #![cfg(unix)]
 
-#[path = "../../crates/sim/tests/seeds.rs"]
+#[path = "../../sim/tests/seeds.rs"]
 mod seeds;
 mod support;
 

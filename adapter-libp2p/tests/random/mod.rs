@@ -11,7 +11,7 @@ mod member;
 mod network;
 mod plan;
 mod run;
-#[path = "../../../crates/sim/tests/seeds.rs"]
+#[path = "../../../sim/tests/seeds.rs"]
 mod seeds;
 
 use std::sync::Mutex;

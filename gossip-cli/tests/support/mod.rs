@@ -538,7 +538,7 @@ impl Drop for TextLines {
 pub(crate) fn catalogue() -> PathBuf {
     match std::env::var_os("GOSSIP_CATALOGUE") {
         Some(file) => file.into(),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/cli-common/data/catalogue.json"),
+        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../gossip-cli/common/data/catalogue.json"),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The integration tests of this crate. They share one binary, which builds faster than one per file.
 
 mod cluster;
-#[path = "../../sim/tests/seeds.rs"]
+#[path = "../../../sim/tests/seeds.rs"]
 mod seeds;
 
 mod adoption;

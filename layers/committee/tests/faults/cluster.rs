@@ -3,7 +3,7 @@
 //! Its members are plain nodes with a [`Committee`], because a full member's committee always runs the registry. These
 //! checks need [`Chain`] instead, whose state reflects every command and their order.
 
-#[path = "../../../sim/tests/seeds.rs"]
+#[path = "../../../../sim/tests/seeds.rs"]
 mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
