@@ -1,4 +1,4 @@
-// A member of the cluster, from docs/wire-format.md alone: joins through a multiaddr, reads members and keys, writes a key, answers
+// A member of the cluster, from docs/internals/wire-format.md alone: joins through a multiaddr, reads members and keys, writes a key, answers
 // what it is asked, leaves when its input ends. It does not detect failures and passes nothing on: others do.
 //
 //   node node.mjs MULTIADDR KEY_TO_READ KEY_TO_WRITE VALUE

@@ -1,4 +1,4 @@
-// Packets, from docs/wire-format.md alone. Integers of 64 bits are BigInts, ids are hexadecimal strings.
+// Packets, from docs/internals/wire-format.md alone. Integers of 64 bits are BigInts, ids are hexadecimal strings.
 
 const MASK = (1n << 64n) - 1n
 const rotate = (x, by) => ((x << by) | (x >> (64n - by))) & MASK

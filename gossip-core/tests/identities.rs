@@ -69,7 +69,7 @@ fn record(lab: &Cluster, of: u64, claim: Claim) -> Record<u64> {
     Record { member, incarnation: row.incarnation, claim, addr: of, profile: 0 }
 }
 
-/// Signs as docs/wire-format.md says.
+/// Signs as docs/internals/wire-format.md says.
 fn sign(by: u64, kind: &str, record: &Record<u64>) -> Signature {
     let key = SigningKey::from_bytes(&secret(by));
     let label = ClusterKey::new("").body(b"sealed").to_be_bytes();

@@ -1,4 +1,4 @@
-//! The responses that members of 0.1.8 depend on. Section 21 of `docs/wire-format.md` lists them.
+//! The responses that members of 0.1.8 depend on. Section 21 of `docs/internals/wire-format.md` lists them.
 
 #![cfg(all(feature = "broadcast", feature = "kv"))]
 

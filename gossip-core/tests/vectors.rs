@@ -270,7 +270,7 @@ fn a_node_reads_what_the_golden_packets_say_of_keys() {
     assert_eq!(session.handle_answer(&index, &body("kv_answer")), Ok(()));
 }
 
-/// The decoder in `docs/decoder` checks their meaning.
+/// The decoder in `docs/internals/decoder` checks their meaning.
 #[cfg(feature = "sealed")]
 #[test]
 fn a_node_opens_and_answers_the_sealed_golden_packets() {

@@ -1,5 +1,5 @@
 //! Packets on a byte stream: a preamble in each direction, then length-prefixed frames. Section 18 of
-//! `docs/wire-format.md` is the specification. This module does no I/O. All adapters with a stream lane use it.
+//! `docs/internals/wire-format.md` is the specification. This module does no I/O. All adapters with a stream lane use it.
 
 use std::fmt;
 

@@ -30,7 +30,7 @@ enum Place {
     Port(u8),
 }
 
-/// All messages, by their names in `docs/wire-format.md`.
+/// All messages, by their names in `docs/internals/wire-format.md`.
 const MESSAGES: [(&str, Place, Generator); 7] = [
     ("query", Place::Topic(topic::QUERY), question),
     ("request", Place::Port(port::QUERIES), request),
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn each_kind_of_message_has_a_generator() {
-        let page = include_str!("../../../docs/wire-format.md");
+        let page = include_str!("../../../docs/internals/wire-format.md");
         let section = page.split("### Queries and reachability").nth(1).unwrap();
         let table = section.split("\n\n").find(|block| block.starts_with('|')).unwrap();
         let kinds: Vec<_> = table.lines().skip(2).map(|row| row.split('|').nth(1).unwrap().trim()).collect();

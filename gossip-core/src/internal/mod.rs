@@ -49,7 +49,7 @@ pub mod unread {
     pub use crate::unread::*;
 }
 
-/// The packet codec. `docs/wire-format.md` specifies the format.
+/// The packet codec. `docs/internals/wire-format.md` specifies the format.
 pub mod wire {
     pub use crate::wire::*;
 }

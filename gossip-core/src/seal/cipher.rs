@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn a_packet_has_the_bytes_of_the_wire_format() {
-        // The expected bytes come from another implementation of the cipher, and from docs/wire-format.md.
+        // The expected bytes come from another implementation of the cipher, and from docs/internals/wire-format.md.
         let key = Key::new(&[1; 32]);
         assert_eq!(format!("{}", key.id()), "e0e1");
         let header = [0x1a, 0xe0, 0, 0, 0, 9, 7, 7, 7, 7];

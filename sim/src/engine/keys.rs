@@ -15,7 +15,7 @@ impl Keys {
         Keyring::parse(&self.0.iter().map(line).collect::<Vec<_>>().join("\n")).map_err(|error| error.to_string())
     }
 
-    /// Returns a packet that was sealed for a member as it would be without a keyring (`docs/wire-format.md`, section 22).
+    /// Returns a packet that was sealed for a member as it would be without a keyring (`docs/internals/wire-format.md`, section 22).
     /// No run has 2^32 packets, so the high half of its number is 0.
     pub(super) fn open(&self, cluster: &ClusterKey, lane: Lane, to: Identity, packet: &[u8]) -> Option<Vec<u8>> {
         let (header, rest) = packet.split_first_chunk::<10>().filter(|_| packet[0] & FLAG_ADDRESSED != 0)?;

@@ -1,4 +1,4 @@
-//! The encryption keys that members can have, and their use, following `docs/wire-format.md`.
+//! The encryption keys that members can have, and their use, following `docs/internals/wire-format.md`.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! Builds signatures and encrypted packets without a node, following `docs/wire-format.md`.
+//! Builds signatures and encrypted packets without a node, following `docs/internals/wire-format.md`.
 
 use std::sync::{LazyLock, OnceLock};
 

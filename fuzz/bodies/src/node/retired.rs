@@ -1,4 +1,4 @@
-//! Encodes records of retired writers, following `docs/wire-format.md`. Their keys are hashes, which a fuzzer cannot
+//! Encodes records of retired writers, following `docs/internals/wire-format.md`. Their keys are hashes, which a fuzzer cannot
 //! guess.
 
 use gossip_collections::varint;

@@ -115,7 +115,7 @@ impl Run {
         self.forge(lane(input), &[section], input);
     }
 
-    /// The sections in which a reserved value signals something: see "Other versions" in `docs/wire-format.md`.
+    /// The sections in which a reserved value signals something: see "Other versions" in `docs/internals/wire-format.md`.
     fn send_signal(&mut self, input: &mut Input<'_>) {
         let sections = match input.below(4) {
             0 => {

@@ -1,4 +1,4 @@
-//! Generates committee messages following `docs/wire-format.md`, with lengths and counters near each limit.
+//! Generates committee messages following `docs/internals/wire-format.md`, with lengths and counters near each limit.
 
 use std::time::Duration;
 
@@ -315,7 +315,7 @@ mod tests {
 
     #[test]
     fn each_kind_of_message_has_a_generator() {
-        let page = include_str!("../../../../docs/wire-format.md");
+        let page = include_str!("../../../../docs/internals/wire-format.md");
         let section = page.split("### The committee").nth(1).unwrap();
         let table = section.split("\n\n").find(|block| block.starts_with('|')).unwrap();
         let kinds = table.lines().filter_map(|row| row.split('|').nth(1)?.trim().parse::<usize>().ok());

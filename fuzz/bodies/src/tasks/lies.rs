@@ -1,4 +1,4 @@
-//! Generates task messages following `docs/wire-format.md`, with lengths and counters near each limit.
+//! Generates task messages following `docs/internals/wire-format.md`, with lengths and counters near each limit.
 
 use gossip_committee::Put as _;
 use gossip_core::kv::Scope;
@@ -316,7 +316,7 @@ mod tests {
 
     #[test]
     fn each_kind_of_message_has_a_generator() {
-        let page = include_str!("../../../../docs/wire-format.md");
+        let page = include_str!("../../../../docs/internals/wire-format.md");
         let section = page.split("Each direct message to port 3").nth(1).unwrap();
         let table = section.split("\n\n").find(|block| block.starts_with('|')).unwrap();
         let kinds = table.lines().filter_map(|row| row.split('|').nth(1)?.trim().parse::<usize>().ok());

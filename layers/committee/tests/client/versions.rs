@@ -1,4 +1,4 @@
-//! What members of 0.1.8 need from this version, and how it treats older ones. See section 21 of `docs/wire-format.md`.
+//! What members of 0.1.8 need from this version, and how it treats older ones. See section 21 of `docs/internals/wire-format.md`.
 
 use gossip_committee::{PORT, Trouble};
 use gossip_core::direct::Direct;

@@ -223,7 +223,7 @@ mod tests {
         assert_eq!(report(7, &[], 1000).len(), 1, "nothing to say is said");
     }
 
-    /// `docs/wire-format.md` has the same bytes.
+    /// `docs/internals/wire-format.md` has the same bytes.
     #[test]
     fn offers_and_tcp_states_have_their_golden_bytes() {
         let golden = b"\x03\0\0\0\0\0\0\0\x07ABCDEFGHIJKLMNOP";

@@ -1,4 +1,4 @@
-//! The file format of a cluster backup, as specified in `docs/wire-format.md`.
+//! The file format of a cluster backup, as specified in `docs/internals/wire-format.md`.
 
 use std::fmt;
 
