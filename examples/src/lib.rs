@@ -25,10 +25,10 @@ struct Driving;
 #[doc = include_str!("../../docs/membership.md")]
 struct Membership;
 
-/// Compiles the code on the page about migrating.
+/// Compiles the code on the page that compares systems.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/switching.md")]
-struct Switching;
+#[doc = include_str!("../../docs/comparison.md")]
+struct Comparison;
 
 /// Compiles the code in the README.
 #[cfg(doctest)]

@@ -1,7 +1,7 @@
 //! Membership and broadcasts on the bare core, over a transport that belongs to the application.
 //!
 //! Like a QUIC transport with client endpoints, this one receives on one socket and sends from another. To use your own,
-//! replace [`Transport`]. "From foca" in `docs/switching.md` explains the address prefix.
+//! replace [`Transport`]. "From foca" in `docs/comparison.md` explains the address prefix.
 
 use std::error::Error;
 use std::io;

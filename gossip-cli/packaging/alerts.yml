@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Scrape each cluster as a job of its own. Only the first rule names the job.
-# docs/alerts.md has the steps for each alert.
+# docs/monitoring.md has the steps for each alert.
 groups:
   - name: gossip
     rules:
@@ -10,7 +10,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus does not reach this agent"
-          runbook: docs/alerts.md#gossipagentunreachable
+          runbook: docs/monitoring.md#gossipagentunreachable
 
       - alert: GossipAgentCannotWork
         expr: gossip_problems{reason=~"isolated|joining|stopped"} > 0
@@ -19,7 +19,7 @@ groups:
           severity: critical
         annotations:
           summary: "This agent is no part of its cluster: {{ $labels.reason }}"
-          runbook: docs/alerts.md#gossipagentcannotwork
+          runbook: docs/monitoring.md#gossipagentcannotwork
 
       - alert: GossipDiskRefuses
         expr: gossip_problems{reason=~"disk|snapshot|committee_log"} > 0
@@ -28,7 +28,7 @@ groups:
           severity: critical
         annotations:
           summary: "The disk of this agent is full, damaged, missing or hung: {{ $labels.reason }}"
-          runbook: docs/alerts.md#gossipdiskrefuses
+          runbook: docs/monitoring.md#gossipdiskrefuses
 
       - alert: GossipCommitteeCannotDecide
         expr: gossip_problems{reason=~"committee_read_only|committee_stalled"} > 0
@@ -37,7 +37,7 @@ groups:
           severity: critical
         annotations:
           summary: "Locks, votes and agreed keys do not work at this agent"
-          runbook: docs/alerts.md#gossipcommitteecannotdecide
+          runbook: docs/monitoring.md#gossipcommitteecannotdecide
 
       - alert: GossipCommitteeDisagrees
         expr: gossip_problems{reason=~"second_committee|committee_history|liar"} > 0
@@ -46,7 +46,7 @@ groups:
           severity: critical
         annotations:
           summary: "A lock may have two holders: {{ $labels.reason }}"
-          runbook: docs/alerts.md#gossipcommitteedisagrees
+          runbook: docs/monitoring.md#gossipcommitteedisagrees
 
       - alert: GossipCommitteeHasNoSpareSeat
         expr: gossip_committee_spare_seats == 0 and gossip_committee_seats >= 3
@@ -55,7 +55,7 @@ groups:
           severity: warning
         annotations:
           summary: "One more failure stops the committee"
-          runbook: docs/alerts.md#gossipcommitteehasnospareseat
+          runbook: docs/monitoring.md#gossipcommitteehasnospareseat
 
       - alert: GossipMembersDown
         expr: max by (job) (gossip_members{status="down"}) > 0
@@ -64,7 +64,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} members are down"
-          runbook: docs/alerts.md#gossipmembersdown
+          runbook: docs/monitoring.md#gossipmembersdown
 
       - alert: GossipAgentsCountDifferentMembers
         expr: max by (job) (gossip_members{status="alive"}) != min by (job) (gossip_members{status="alive"})
@@ -73,7 +73,7 @@ groups:
           severity: warning
         annotations:
           summary: "The cluster may be split"
-          runbook: docs/alerts.md#gossipagentscountdifferentmembers
+          runbook: docs/monitoring.md#gossipagentscountdifferentmembers
 
       - alert: GossipTasksDoNotRun
         expr: gossip_tasks_waiting > 0 and gossip_task_workers == 0
@@ -82,7 +82,7 @@ groups:
           severity: warning
         annotations:
           summary: "Tasks wait, and there is no worker"
-          runbook: docs/alerts.md#gossiptasksdonotrun
+          runbook: docs/monitoring.md#gossiptasksdonotrun
 
       - alert: GossipLimitIsNear
         expr: gossip_limit_used / gossip_limit_max >= 0.8
@@ -91,7 +91,7 @@ groups:
           severity: warning
         annotations:
           summary: "The limit {{ $labels.reason }} is {{ $value | humanizePercentage }} used"
-          runbook: docs/alerts.md#gossiplimitisnear
+          runbook: docs/monitoring.md#gossiplimitisnear
 
       - alert: GossipReloadFailed
         expr: gossip_problems{reason="reload"} > 0
@@ -99,7 +99,7 @@ groups:
           severity: warning
         annotations:
           summary: "This agent has refused its new configuration"
-          runbook: docs/alerts.md#gossipreloadfailed
+          runbook: docs/monitoring.md#gossipreloadfailed
 
       - alert: GossipAgentRestartsOften
         expr: changes(gossip_process_start_time_seconds[30m]) >= 4
@@ -107,7 +107,7 @@ groups:
           severity: warning
         annotations:
           summary: "This agent has started {{ $value }} times in half an hour"
-          runbook: docs/alerts.md#gossipagentrestartsoften
+          runbook: docs/monitoring.md#gossipagentrestartsoften
 
       - alert: GossipProblemLasts
         expr: >-
@@ -117,4 +117,4 @@ groups:
           severity: warning
         annotations:
           summary: "This agent has had a problem for 15 minutes: {{ $labels.reason }}"
-          runbook: docs/alerts.md#gossipproblemlasts
+          runbook: docs/monitoring.md#gossipproblemlasts

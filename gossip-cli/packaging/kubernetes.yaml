@@ -1,4 +1,4 @@
-# Three agents with a committee. docs/containers.md shows how to create the image and the secret.
+# Three agents with a committee. docs/production.md shows how to create the image and the secret.
 apiVersion: v1
 kind: Service
 metadata:

@@ -17,12 +17,12 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn each_alert_has_a_test_and_its_steps_in_the_manual() {
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/alerts.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/monitoring.md")).unwrap();
     let alerts: Vec<&str> = RULES.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
     let sections: Vec<&str> = manual.lines().filter_map(|line| line.strip_prefix("### ")).collect();
     assert_eq!(alerts, sections);
     for alert in alerts {
-        assert!(RULES.contains(&format!("docs/alerts.md#{}", alert.to_lowercase())), "{alert}");
+        assert!(RULES.contains(&format!("docs/monitoring.md#{}", alert.to_lowercase())), "{alert}");
         assert!(RULE_TESTS.contains(&format!("alertname=\"{alert}\"")), "{alert}");
     }
 }

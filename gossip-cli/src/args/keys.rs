@@ -122,7 +122,7 @@ A string is stored as its text, and any other value as its JSON, so both 8080 an
 Bytes, counters, sets and other types are written as by `gossip export`, such as
 {\"$gossip\": {\"type\": \"counter\", \"value\": 5}}. They replace everything in the key.
 An entry with `expires_at` expires at that time, and is skipped if the time has passed.
-Dumps from Consul and etcd are refused; convert them first, as docs/switching.md shows.
+Dumps from Consul and etcd are refused; convert them first, as docs/comparison.md shows.
 
 The whole file is validated first. If it contains an error, nothing is imported. A member imports its own keys, which
 are written as @NAME/KEY, and skips those of other members.";

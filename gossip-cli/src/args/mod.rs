@@ -171,7 +171,7 @@ Examples:
   umask 077; gossip keygen new && cat new keyring > both     the new key first, to begin a key rotation
   gossip keygen --identity /etc/gossip/identity              for one member; never copy this file
 
-Copy the keyring to all members. Only its owner may read it. docs/keyring.md explains how to encrypt a running cluster
+Copy the keyring to all members. Only its owner may read it. docs/security.md explains how to encrypt a running cluster
 and how to rotate keys.";
 
 const ADMIT_EXAMPLES: &str = "\

@@ -1,4 +1,4 @@
-//! The only place that starts processes: for handlers, queries, `work`, `lock` and `elect`. `docs/processes.md` has the
+//! The only place that starts processes: for handlers, queries, `work`, `lock` and `elect`. `docs/reference.md` has the
 //! rules.
 
 mod capture;

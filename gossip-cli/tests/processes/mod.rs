@@ -1,4 +1,4 @@
-//! The rules of `docs/processes.md`, each for all users of the supervisor, and the worker on top of it.
+//! The rules of `docs/reference.md`, each for all users of the supervisor, and the worker on top of it.
 
 mod chaos;
 mod rules;

@@ -26,7 +26,7 @@ pub fn refuse_foreign_dump(text: &str, file: &str) -> Result<(), Failure> {
          your values"
     );
     Err(Failure::input(message).hint(format!(
-        "convert it first, as \"From {system}\" in docs/switching.md shows; --force imports the file as it is"
+        "convert it first, as \"From {system}\" in docs/comparison.md shows; --force imports the file as it is"
     )))
 }
 
