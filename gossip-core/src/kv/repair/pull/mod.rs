@@ -5,20 +5,20 @@
 //! based on the measured round-trip time, so a slow or saturated link carries fewer requests. A request that returns
 //! nothing new doubles the interval to the next one, and new writes reset the interval (Trickle, RFC 6206).
 
+mod exchange;
+mod transfers;
+
 use core::time::Duration;
 
 use gossip_crdt::Dot;
 
-use super::streamed_response::{ResponseSection, StreamedResponse};
-use crate::config::TransportConfig;
 use crate::identity::Identity;
-#[cfg(feature = "broadcast")]
-use crate::kv::sending::broadcast::LONG_MESSAGE_LIFETIME;
-use crate::kv::{Intent, KvState};
-use crate::lane::Lane;
+use crate::kv::KvState;
+use crate::kv::repair::streamed_response::StreamedResponse;
+use crate::kv::repair::timeouts::response_timeout;
 use crate::path::round_trip::TIMER_GRANULARITY;
 use crate::peer::Peer;
-use crate::protocol::{Cx, Source, Target};
+use crate::protocol::{Cx, Source};
 use crate::time::{Instant, earliest};
 
 /// Maximum number of times that the request interval doubles while requests return nothing new.
@@ -27,14 +27,8 @@ pub(in crate::kv) const MAX_DOUBLINGS: u32 = 2;
 const MAX_PAGES: u8 = 8;
 /// Maximum number of times that the response timeout doubles.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 2;
-/// If an anti-entropy response contains this many ranges of new writes, this node also queries a second member, because
-/// that member may have further writes or may be missing the new ones.
-const MANY_UPDATES: u32 = 2;
 /// Size in bytes above which a context is considered large, because it does not fit in a datagram.
 const LARGE_CONTEXT: usize = 1536;
-/// After a large broadcast of writes, this node expects further such broadcasts for this long.
-#[cfg(feature = "broadcast")]
-const BULK_WRITES_PAUSE: Duration = Duration::from_secs(3);
 /// Number of members sampled when looking for a closer member to request writes from.
 const NEAR_CANDIDATES: usize = 16;
 
@@ -136,7 +130,7 @@ pub(in crate::kv) struct Pull<P> {
     has_requested_priority: bool,
     /// Whether this node is leaving. Its requests are then not rate-limited, because each request carries its causal
     /// context, from which other members learn which of this node's writes they are missing.
-    pub(super) is_leaving: bool,
+    pub(in crate::kv::repair) is_leaving: bool,
     /// When a large broadcast of writes last made progress.
     #[cfg(feature = "broadcast")]
     pub(in crate::kv) bulk_writes_at: Option<Instant>,
@@ -241,7 +235,7 @@ impl<P: Peer> KvState<P> {
 
     /// Whether requests are rate-limited because the store is being written continuously. Requests are then expensive,
     /// and most differences are merely writes in flight.
-    pub(super) fn is_pull_paced(&self, now: Instant) -> bool {
+    pub(in crate::kv::repair) fn is_pull_paced(&self, now: Instant) -> bool {
         self.steady_writes.is_active(now)
             && self.context.size() > LARGE_CONTEXT
             && !self.pull.is_leaving
@@ -249,7 +243,7 @@ impl<P: Peer> KvState<P> {
             && !self.resumption.is_fetching()
     }
 
-    pub(super) fn is_pull_paused(&self, now: Instant) -> bool {
+    pub(in crate::kv::repair) fn is_pull_paused(&self, now: Instant) -> bool {
         self.is_pull_paced(now) && self.steady_writes.is_paused(now)
     }
 
@@ -307,25 +301,6 @@ impl<P: Peer> KvState<P> {
         self.pull.next = Some(NextRequest { with: with.clone(), at, reason });
     }
 
-    /// Returns the timeout for the first packet of a response.
-    fn timeout_with_backoff(&self, cx: &Cx<'_, P>, with: &P) -> Duration {
-        packet_timeout(cx, with) * (1 << self.pull.unanswered_requests)
-    }
-
-    /// Retries the outstanding request if packets were lost. Otherwise, every loss would stall a long transfer until
-    /// the next probe.
-    fn repeat_if_lost(&mut self, now: Instant) {
-        let Some(open) = self.pull.open.as_mut().filter(|open| open.until <= now) else { return };
-        let is_lost = open.expected.take().is_some_and(|expected| match expected {
-            Expected::Answer => !open.is_answered && self.pull.unanswered_requests < MAX_TIMEOUT_DOUBLINGS,
-            Expected::Part(write) => !self.context.contains(&write),
-        });
-        if is_lost {
-            self.pull.after = open.after;
-            self.pull.next = Some(NextRequest { with: open.with.clone(), at: now, reason: Reason::More });
-        }
-    }
-
     pub(in crate::kv) fn pull_if_due(&mut self, cx: &mut Cx<'_, P>) {
         self.detect_pause(cx);
         self.repeat_if_lost(cx.now);
@@ -373,176 +348,6 @@ impl<P: Peer> KvState<P> {
         }
         self.ask(cx, with, span, false, (reason == Reason::More).then_some(Expected::Answer));
     }
-
-    /// Whether to skip a request because the missing writes are already being transferred.
-    #[cfg_attr(not(feature = "broadcast"), allow(unused_variables, reason = "only broadcast knows zones"))]
-    fn are_writes_arriving(&mut self, cx: &Cx<'_, P>, with: &P) -> bool {
-        #[cfg(feature = "broadcast")]
-        if self.yields_to_broadcast(cx, with) {
-            return true;
-        }
-        let is_answer_arriving =
-            self.pull.streamed_response.is_some_and(|streamed_response| streamed_response.is_active(cx));
-        !self.pull.is_leaving && (is_answer_arriving || self.downloads.has_backlog())
-    }
-
-    /// Whether a large broadcast, a streamed response or a large key is arriving.
-    pub(super) fn is_transferring(&self, cx: &Cx<'_, P>) -> bool {
-        #[cfg(feature = "broadcast")]
-        if self.pull.is_fetching_payloads {
-            return true;
-        }
-        self.pull.streamed_response.is_some_and(|it| it.is_active(cx)) || self.downloads.poll_timeout().is_some()
-    }
-
-    /// Tracks the progress of a streamed response.
-    pub(in crate::kv) fn on_response_frame(
-        &mut self,
-        cx: &mut Cx<'_, P>,
-        from: &Source<'_, P>,
-        frame: ResponseSection,
-    ) {
-        let Some(row) = from.row.filter(|_| from.lane == Lane::Stream && from.is_known()) else { return };
-        self.pull.streamed_response.take_if(|streamed_response| {
-            !streamed_response.is_active(cx) || streamed_response.source == row && frame == ResponseSection::End
-        });
-        let bytes = if let ResponseSection::Writes(bytes) = frame { bytes } else { 0 };
-        // A long frame also starts a streamed response, because the opening frame may have been lost, or the response
-        // may have stalled and timed out.
-        if frame == ResponseSection::Opening || bytes > TransportConfig::FRAME / 2 {
-            self.pull.streamed_response.get_or_insert(StreamedResponse::new(row, cx.now));
-        }
-        if let Some(streamed_response) = self.pull.streamed_response.as_mut().filter(|_| frame != ResponseSection::End)
-        {
-            streamed_response.on_progress(cx, bytes);
-        }
-    }
-
-    /// Whether broadcast is delivering the missing writes to this node, or to its zone if `with` is in a remote zone.
-    #[cfg(feature = "broadcast")]
-    fn yields_to_broadcast(&mut self, cx: &Cx<'_, P>, with: &P) -> bool {
-        let is_arriving = self.pull.bulk_writes_at.is_some_and(|at| cx.now < at + BULK_WRITES_PAUSE);
-        if !is_arriving || self.pull.is_leaving || self.catching_up.is_some() {
-            self.pull.yields_since = None;
-            return false;
-        }
-        if !self.pull.is_fetching_payloads
-            && !cx.table.find_addr(with).is_some_and(|row| cx.table.is_in_remote_zone(row))
-        {
-            return false;
-        }
-        self.pull.yields_since.get_or_insert(cx.now);
-        self.pull.yields_since.take_if(|since| cx.now >= *since + LONG_MESSAGE_LIFETIME).is_none()
-    }
-
-    fn ask(&mut self, cx: &mut Cx<'_, P>, with: P, span: Span, reply: bool, expected: Option<Expected>) {
-        let until = cx.now + self.timeout_with_backoff(cx, &with);
-        self.pull.last = cx.now;
-        let (with_it, pages) = (with.clone(), self.pull.pages - 1);
-        let (after, expects_writes) = (span.after, reply || expected.is_some());
-        self.pull.open = Some(OpenRequest {
-            with: with_it,
-            until,
-            is_answered: false,
-            expects_writes,
-            new_ranges: 0,
-            after,
-            pages,
-            expected,
-        });
-        self.send_context(cx, with, span, reply);
-    }
-
-    pub(in crate::kv) fn send_context(&mut self, cx: &mut Cx<'_, P>, to: P, span: Span, reply: bool) {
-        let is_large = self.context.size() > LARGE_CONTEXT;
-        let to = if is_large { Target::preferring_stream(cx, to) } else { Target::to(to) };
-        self.intents.push(cx.stats, to, Intent::Context { reply, span });
-    }
-
-    /// Continues a request whose causal context did not fit in one page, and was cut off after the writer `last`.
-    ///
-    /// The next page is sent immediately if the request has not reached its page limit. Otherwise it is sent later, and
-    /// only if the current page reveals no difference.
-    pub(in crate::kv) fn on_truncated_page(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, last: Identity, reply: bool) {
-        let until = cx.now + self.timeout_with_backoff(cx, &to.addr);
-        if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == to.addr) {
-            // Extend the timeout, because the page may have been delayed in this node's send queue.
-            open.until = open.until.max(until);
-            if let Some(left) = open.pages.checked_sub(1) {
-                open.pages = left;
-                let span = Span { after: Some(last), through: None };
-                return self.intents.push(cx.stats, to.clone(), Intent::Context { reply, span });
-            }
-            self.pull.next.get_or_insert_with(|| NextRequest {
-                with: to.addr.clone(),
-                at: open.until,
-                reason: Reason::Page,
-            });
-        }
-        self.pull.after = Some(last);
-    }
-
-    /// Handles a context page from another member.
-    ///
-    /// If this node has queried that member, any writes will arrive right after the page, so the response timeout is
-    /// shortened by removing its backoff. This matters because, with backoff, the timeout can reach a minute after a
-    /// period of high latency.
-    pub(in crate::kv) fn record_page(&mut self, cx: &Cx<'_, P>, from: &P) {
-        let until = cx.now + packet_timeout(cx, from);
-        if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) {
-            open.is_answered = true;
-            open.until = open.until.min(until);
-        }
-    }
-
-    /// Requests the writes that this node is missing according to another member's context page, unless the response to
-    /// an earlier request is still expected. `span` covers the writers of the missing writes.
-    pub(in crate::kv) fn pull_from(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, span: Span) {
-        self.detect_pause(cx);
-        if self.are_writes_arriving(cx, from.addr) {
-            return;
-        }
-        // After an overload, the response timeout can be several seconds. Do not wait that long for an outstanding
-        // request if the queried member may have nothing to send.
-        let may_come = |open: &OpenRequest<P>| {
-            open.is_answered || open.expects_writes || cx.now < self.pull.last + response_timeout(cx, &open.with) * 2
-        };
-        if self.pull.open.as_ref().is_some_and(|open| open.until > cx.now && may_come(open)) {
-            return self.on_fingerprint_mismatch(cx, from.addr);
-        }
-        _ = self.pull.close();
-        self.pull.next = None;
-        self.ask(cx, from.addr.clone(), span, true, Some(Expected::Answer));
-    }
-
-    /// Records one part of a response. `more` means that the sender has more writes. `missing_predecessor` is the write
-    /// preceding this part, if it is still missing.
-    pub(in crate::kv) fn on_response_part(
-        &mut self,
-        cx: &mut Cx<'_, P>,
-        from: &P,
-        is_new: bool,
-        more: bool,
-        missing_predecessor: Option<Dot<Identity>>,
-    ) {
-        let reordering = reordering_window(cx, from);
-        let late = cx.now + reordering + packet_time(cx, from);
-        let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) else { return };
-        open.is_answered = true;
-        if is_new {
-            (open.new_ranges, open.until) = (open.new_ranges + 1, late);
-            open.expected = missing_predecessor.map(Expected::Part).or(open.expected);
-        }
-        if open.new_ranges == MANY_UPDATES && self.pull.next.is_none() {
-            let other = cx.table.pick(cx.rng, 1, |_| true).first().map(|row| cx.table.row(*row).addr.clone());
-            self.pull.next = other.map(|with| NextRequest { with, at: late, reason: Reason::Updates });
-        }
-        if more && open.new_ranges > 0 {
-            open.until = if missing_predecessor.is_some() { cx.now + reordering / 4 } else { cx.now };
-            self.pull.after = open.after;
-            self.pull.next = Some(NextRequest { with: from.clone(), at: open.until, reason: Reason::More });
-        }
-    }
 }
 
 /// Samples a few random members, and returns one that is much closer than the member `than`, if there is one.
@@ -558,26 +363,4 @@ fn nearer_member<P: Peer>(cx: &mut Cx<'_, P>, than: &P) -> Option<P> {
     };
     let near = table.sample(cx.rng, NEAR_CANDIDATES, |_| true).into_iter().min_by_key(|row| distance(*row))?;
     (distance(near) < table.round_trip(far)).then(|| table.row(near).addr.clone())
-}
-
-/// Returns the transmission time of a full datagram from a member.
-fn packet_time<P: Peer>(cx: &Cx<'_, P>, from: &P) -> Duration {
-    cx.table.link_to(cx.table.find_addr(from)).rates.inbound.time_for(cx.config.transport.datagram_mtu)
-}
-
-/// Returns the timeout for a response that fills a datagram.
-pub(in crate::kv) fn packet_timeout<P: Peer>(cx: &Cx<'_, P>, from: &P) -> Duration {
-    response_timeout(cx, from) + packet_time(cx, from)
-}
-
-/// Returns the timeout for a short response.
-pub(in crate::kv) fn response_timeout<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
-    cx.table.find_addr(of).map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row))
-}
-
-/// Returns the reordering window: how long a packet may lag behind the rest of its burst.
-pub(in crate::kv) fn reordering_window<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
-    let row = cx.table.find_addr(of);
-    let round_trip = row.map_or_else(|| cx.table.typical_round_trip(), |row| cx.table.round_trip(row));
-    response_timeout(cx, of).saturating_sub(round_trip)
 }
