@@ -87,12 +87,12 @@ fn a_worker_that_turns_bad_is_avoided_and_comes_back_when_mended() {
         assert!(submitters.iter().all(|at| cluster.score(*at, worker).is_avoided));
 
         cluster.wrong.clear();
-        let mended = cluster.world.now();
+        let recovered = cluster.world.now();
         while submitters.iter().any(|at| cluster.score(*at, worker).is_avoided) {
             cluster.batch(&submitters, 4, 15 * S, &Needs::default());
-            assert!(cluster.world.now() < mended + 3600 * S);
+            assert!(cluster.world.now() < recovered + 3600 * S);
         }
-        let minutes = cluster.world.now().since(mended).as_secs() / 60;
+        let minutes = cluster.world.now().since(recovered).as_secs() / 60;
         let back = cluster.batch(&submitters, 50 * members, 50 * MS, &Needs::default()).remove(&worker).unwrap_or(0);
         println!(
             "seed {seed}: avoided after {wrong} wrong results; back after {minutes} min, with {back} of {} tasks",

@@ -106,7 +106,7 @@ async fn read(client: &Client, file: &Path) -> Result<LineReader, Failure> {
     let mut input = Input::file_or_stdin(file)?;
     let limit = Kind::Task.limit(client).await?;
     if file.as_os_str() != "-" && input.remaining().is_some() {
-        // A file is checked first, so that the user can mend it and repeat the command. A pipe can be read only once.
+        // A file is checked first, so that the user can fix it and repeat the command. A pipe can be read only once.
         let checked = Lines::new(Input::file(file)?, limit.max, limit.what)
             .and_then(|mut lines| lines.try_for_each(|line| line.map(drop)));
         checked.map_err(|failure| failure.suffixed("; nothing was submitted").hint(&limit.hint))?;

@@ -120,6 +120,6 @@ mod tests {
         let nat = r#"nat = { nodes = ["n1", "n2", "n3"], kind = "strict" }"#;
         assert_needs_its_cause(findings(4, nat, |it| it.set_nat(&[3], None)), "only relay");
         let cut = r#"cut = { groups = [["n1"], ["n2"]] }"#;
-        assert_needs_its_cause(findings(3, cut, |it| it.mend(0)), "only relay");
+        assert_needs_its_cause(findings(3, cut, |it| it.reconnect(0)), "only relay");
     }
 }

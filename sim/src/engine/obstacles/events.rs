@@ -39,7 +39,7 @@ impl World<'_> {
     pub(in crate::engine) fn end_obstacle(&mut self, event: usize, obstacle: &Obstacle) {
         let (obstacles, nodes) = (&mut self.stage.network.obstacles, &self.targets[event]);
         match obstacle.barrier {
-            Barrier::Cut { .. } => obstacles.mend(event),
+            Barrier::Cut { .. } => obstacles.reconnect(event),
             Barrier::Nat { .. } => obstacles.set_nat(nodes, None),
             Barrier::TcpOnly { .. } => nodes.iter().for_each(|node| obstacles.set_filter(*node, None)),
             Barrier::Move(_) => {}

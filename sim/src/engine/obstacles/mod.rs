@@ -53,12 +53,12 @@ fn address(node: usize, port: u32) -> u64 {
 }
 
 impl Obstacles {
-    /// Cuts the paths between groups, until [`Obstacles::mend`] is called with the same number.
+    /// Cuts the paths between groups, until [`Obstacles::reconnect`] is called with the same number.
     pub(super) fn cut(&mut self, number: usize, groups: Vec<Option<usize>>, one_way: bool) {
         self.cuts.push(Cut { number, groups, one_way });
     }
 
-    pub(super) fn mend(&mut self, number: usize) {
+    pub(super) fn reconnect(&mut self, number: usize) {
         self.cuts.retain(|cut| cut.number != number);
     }
 
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!([(0, 2), (2, 0), (0, 1), (1, 2)].map(|(a, b)| net.is_cut(a, b)), [true, false, false, false]);
         net.cut(8, vec![Some(0), None, Some(1)], false);
         assert!(net.is_cut(2, 0));
-        net.mend(8);
+        net.reconnect(8);
         assert!(!net.is_cut(2, 0));
     }
 }
