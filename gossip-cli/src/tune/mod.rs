@@ -102,6 +102,7 @@ fn unreachable(outcomes: &[Outcome], args: &TuneArgs) -> Failure {
 }
 
 /// The configuration files among which the command chooses.
+#[cfg(test)]
 pub(crate) fn candidates() -> Vec<String> {
     Trial::all().into_iter().map(|trial| trial.config()).collect()
 }
