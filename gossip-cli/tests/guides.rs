@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 
 use gossip_conformance::child::child_command;
 
-use crate::manual::{Shell, root, steps};
+use crate::manual::{Shell, manual_pages, root, steps};
 
 /// These pages start their own agents, so `manual.rs` runs their `console` blocks.
 const PAGES_WITH_OWN_AGENTS: [&str; 2] = ["README.md", "docs/start.md"];
@@ -35,12 +35,8 @@ impl CommandBlock {
 }
 
 fn pages() -> Vec<String> {
-    let names = fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    let names = names.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
-    let mut pages: Vec<String> = names.map(|path| format!("docs/{}", path.file_name().unwrap().display())).collect();
-    pages.push("README.md".into());
-    pages.sort();
-    pages
+    let manual = manual_pages().into_iter().map(|page| format!("docs/{page}"));
+    std::iter::once("README.md".into()).chain(manual).collect()
 }
 
 fn command_blocks(page: &str) -> Vec<CommandBlock> {
@@ -118,8 +114,10 @@ fn the_commands_of_the_guides_work() {
 
 #[test]
 fn each_guarantee_names_tests_that_exist() {
-    let page = fs::read_to_string(root().join("docs/guarantees.md")).unwrap();
-    let rows = page.lines().filter(|line| line.starts_with("| ") && !line.to_lowercase().ends_with("| test |"));
+    let pages = ["docs/guarantees.md", "docs/internals/edge-cases.md"];
+    let text = pages.map(|page| fs::read_to_string(root().join(page)).unwrap()).concat();
+    let tables = text.split("| guarantee | test |\n").skip(1);
+    let rows = tables.flat_map(|table| table.lines().skip(1).take_while(|line| line.starts_with('|')));
 
     let mut tests_named = 0;
     for row in rows {
@@ -127,27 +125,33 @@ fn each_guarantee_names_tests_that_exist() {
         let tests: Vec<&str> = last_cell.split('`').skip(1).step_by(2).collect();
         assert!(!tests.is_empty(), "this guarantee names no test: {row}");
         for test in tests {
-            assert!(function_exists(test), "docs/guarantees.md names the test {test}, which does not exist");
+            assert!(function_exists(test), "a guarantee names the test {test}, which does not exist");
             tests_named += 1;
         }
     }
-    assert!(tests_named > 0, "the page names no tests");
+    assert!(tests_named > 0, "the pages name no tests");
 }
 
-/// Returns the anchors of a page: those that GitHub makes for headings, and each `<a id="anchor"></a>`.
+/// Returns the anchors that GitHub makes for the headings of a page.
 fn anchors(page: &str) -> Vec<String> {
     let headings = page.lines().filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
     let is_kept = |letter: &char| letter.is_alphanumeric() || " -_".contains(*letter);
-    let explicit = page.split("<a id=\"").skip(1).filter_map(|rest| Some(rest.split_once("\"></a>")?.0.to_owned()));
     headings
         .map(|heading| heading.to_lowercase().chars().filter(is_kept).collect::<String>().replace(' ', "-"))
-        .chain(explicit)
         .collect()
 }
 
 #[test]
-fn headings_and_html_anchors_are_link_targets() {
-    assert_eq!(anchors("<a id=\"old-name\"></a>\n## New `name`\n"), ["new-name", "old-name"]);
+fn only_headings_are_link_targets() {
+    assert_eq!(anchors("<a id=\"old-name\"></a>\n## New `name`\n"), ["new-name"]);
+}
+
+#[test]
+fn no_page_has_an_html_anchor() {
+    for page in pages() {
+        let text = fs::read_to_string(root().join(&page)).unwrap();
+        assert!(!text.contains("<a id="), "{page}: link to a heading instead of an `<a id>` anchor");
+    }
 }
 
 #[test]
@@ -159,6 +163,8 @@ fn each_link_leads_to_a_file_and_a_heading() {
         "benches/README.md",
         "sim/tests/counts.md",
         "examples/README.md",
+        "fuzz/README.md",
+        "system-tests/README.md",
     ];
 
     let mut broken = Vec::new();

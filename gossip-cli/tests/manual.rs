@@ -19,6 +19,28 @@ pub(crate) fn root() -> PathBuf {
     std::env::var_os("GOSSIP_MANUAL").map_or_else(repository, PathBuf::from)
 }
 
+/// Returns `released` if the manual still has that page, or else the page that it was merged into.
+pub(crate) fn released_or(released: &'static str, current: &'static str) -> &'static str {
+    if root().join(released).exists() { released } else { current }
+}
+
+/// Returns the Markdown files in `docs` and `docs/internals`, by their paths from `docs`.
+pub(crate) fn manual_pages() -> Vec<String> {
+    let mut pages = Vec::new();
+    for folder in ["", "internals/"] {
+        let path = root().join("docs").join(folder);
+        // The released manual has no `internals`.
+        if !path.exists() {
+            continue;
+        }
+        let files = fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path());
+        let files = files.filter(|file| file.extension().is_some_and(|extension| extension == "md"));
+        pages.extend(files.map(|file| format!("{folder}{}", file.file_name().unwrap().display())));
+    }
+    pages.sort();
+    pages
+}
+
 /// Returns the fenced blocks of a page that are in this language.
 pub(crate) fn blocks(page: &str, language: &str) -> Vec<String> {
     let page = fs::read_to_string(root().join(page)).unwrap();
@@ -163,23 +185,34 @@ fn the_program_of_the_readme_is_the_example_of_gossip_mesh() {
     assert_eq!(blocks("README.md", "rust"), [example]);
 }
 
+/// Returns the cells of a table row, without the links that may follow its label in parentheses.
+fn cells(row: &str) -> Vec<&str> {
+    let cells = row.trim_matches('|').split('|').map(str::trim);
+    cells.map(|cell| cell.split_once(" ([").map_or(cell, |(label, _links)| label)).collect()
+}
+
 #[test]
 fn the_figures_of_the_readme_are_those_of_the_benchmarks() {
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     let benchmarks = fs::read_to_string(root().join("docs/benchmarks.md")).unwrap();
     let (_, table) = readme.split_once("## Performance\n\n").unwrap();
+    let rows = Vec::from_iter(table.lines().take_while(|line| !line.is_empty()));
 
-    for row in table.lines().take_while(|line| !line.is_empty()).skip(2) {
-        assert!(benchmarks.contains(row), "docs/benchmarks.md has no row that begins with {row}");
+    for row in rows.iter().filter(|row| !row.contains("---")) {
+        let is_published = benchmarks.lines().any(|line| cells(line).starts_with(&cells(row)));
+        assert!(is_published, "docs/benchmarks.md has no row that begins with {row}");
+    }
+
+    let size = rows.iter().find(|row| row.starts_with("| program: ")).expect("the README has a size row");
+    for link in ["](examples/membership/src/main.rs)", "](docs/memory.md#program-size)"] {
+        assert!(size.contains(link), "the size row does not have the link {link}");
     }
 }
 
 #[test]
 fn the_contents_list_every_page() {
     let contents = fs::read_to_string(root().join("docs/README.md")).unwrap();
-    for entry in fs::read_dir(root().join("docs")).unwrap() {
-        let name = entry.unwrap().file_name().into_string().unwrap();
-        let is_page = Path::new(&name).extension().is_some_and(|extension| extension == "md") && name != "README.md";
-        assert!(!is_page || contents.contains(&format!("]({name})")), "add {name} to docs/README.md");
+    for page in manual_pages().iter().filter(|page| *page != "README.md") {
+        assert!(contents.contains(&format!("]({page})")), "add {page} to docs/README.md");
     }
 }

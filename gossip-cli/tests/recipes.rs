@@ -1,14 +1,12 @@
-//! The commands of docs/recipes.md work as they are printed. Scripts stand in for the programs that they call.
+//! The recipes in docs/start.md work as they are printed. Scripts stand in for the programs that they call.
 
 use std::fs;
 
 use gossip_conformance::machine::{Need, lacks};
 
-use crate::manual::{Shell, blocks, root};
+use crate::manual::{Shell, blocks, released_or, root};
 use crate::sized;
 use crate::support::{Agent, Site};
-
-const PAGE: &str = "docs/recipes.md";
 
 /// The number of `sh` blocks that the tests of this file run.
 const TESTED_BLOCKS: usize = 6;
@@ -35,11 +33,22 @@ case ${url#https://docs.example/} in
 esac
 "#;
 
+fn page() -> &'static str {
+    released_or("docs/recipes.md", "docs/start.md")
+}
+
+/// Returns the text of the recipes, which are the last section of their page.
+fn recipes() -> String {
+    let page = fs::read_to_string(root().join(page())).unwrap();
+    page.split_once("# Recipes\n").expect("the heading exists").1.into()
+}
+
 /// Returns the `sh` blocks under a heading.
 fn recipe<const N: usize>(heading: &str) -> [String; N] {
-    let page = fs::read_to_string(root().join(PAGE)).unwrap();
-    let section = page.split("\n## ").find(|section| section.starts_with(heading)).expect("the heading exists");
-    let mut found = blocks(PAGE, "sh");
+    let recipes = recipes();
+    let mut sections = recipes.split("\n##").map(|section| section.trim_start_matches(['#', ' ']));
+    let section = sections.find(|section| section.starts_with(heading)).expect("the heading exists");
+    let mut found = blocks(page(), "sh");
     found.retain(|block| section.contains(block));
     found.try_into().expect("the test runs each block")
 }
@@ -75,8 +84,9 @@ fn sorted_lines(site: &Site, file: &str) -> Vec<String> {
 
 #[test]
 fn every_block_has_a_test() {
-    assert_eq!(blocks(PAGE, "sh").len(), TESTED_BLOCKS);
-    assert_eq!(fs::read_to_string(root().join(PAGE)).unwrap().matches("```").count(), 2 * TESTED_BLOCKS);
+    let recipes = recipes();
+    assert_eq!(recipes.matches("```sh\n").count(), TESTED_BLOCKS);
+    assert_eq!(recipes.matches("```").count(), 2 * TESTED_BLOCKS);
 }
 
 #[test]

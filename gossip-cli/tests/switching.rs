@@ -3,7 +3,7 @@
 use gossip_conformance::machine::{Need, lacks};
 use serde_json::{Value, json};
 
-use crate::manual::{Shell, blocks};
+use crate::manual::{Shell, blocks, released_or};
 use crate::support::Site;
 
 const CONSUL_DUMP: &str = include_str!("switching/consul.json");
@@ -17,6 +17,12 @@ const ENTRIES: [(&str, &[u8]); 5] = [
     ("app/port", b"8080"),
 ];
 
+/// Returns the block of the manual that begins by running this program.
+fn recipe_for(program: &str) -> String {
+    let page = released_or("docs/switching.md", "docs/comparison.md");
+    blocks(page, "sh").into_iter().find(|block| block.starts_with(program)).expect("the manual has the recipe")
+}
+
 #[test]
 fn the_recipes_for_consul_and_etcd_keep_every_byte() {
     if lacks(Need::Program("python3")) {
@@ -27,7 +33,7 @@ fn the_recipes_for_consul_and_etcd_keep_every_byte() {
 
     for (program, dump, prefix) in [("consul", CONSUL_DUMP, ""), ("etcdctl", ETCD_DUMP, "/")] {
         let dump = shell.site.file("dump", dump);
-        let recipe = blocks("docs/switching.md", "sh").into_iter().find(|block| block.starts_with(program)).unwrap();
+        let recipe = recipe_for(program);
         shell.run(&format!("set -e\nexec 2>&1\n{program}() {{ cat {dump}; }}\n{recipe}"), "imported 5 entries…");
 
         for (key, value) in ENTRIES {
@@ -56,7 +62,7 @@ fn the_recipes_leave_out_and_name_locks_and_leased_keys() {
 
     for (program, dump, prefix) in [("consul", consul, ""), ("etcdctl", etcd, "/")] {
         let dump = shell.site.file("dump", dump.to_string());
-        let recipe = blocks("docs/switching.md", "sh").into_iter().find(|block| block.starts_with(program)).unwrap();
+        let recipe = recipe_for(program);
         shell.run(&format!("set -e\nexec 2>skipped\n{program}() {{ cat {dump}; }}\n{recipe}"), "imported 3 entries…");
 
         let skipped = std::fs::read_to_string(shell.site.path("skipped")).unwrap();
@@ -73,7 +79,7 @@ fn an_unconverted_dump_is_refused_with_its_recipe_unless_forced() {
 
     for (dump, recipe) in [(CONSUL_DUMP, "From Consul"), (ETCD_DUMP, "From etcd")] {
         for args in [&[][..], &["--key", "key"]] {
-            import(args, dump).refused(2, &[recipe, "docs/switching.md", "nothing was imported"]);
+            import(args, dump).refused(2, &[recipe, "docs/comparison.md", "nothing was imported"]);
         }
     }
     assert_eq!(agent.run(&["list"]).ok().stdout, "");

@@ -10,14 +10,14 @@ import shutil
 import signal
 import sys
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 
 from launcher import isolate_network, run
 
 from . import __doc__ as manual
 from .cluster import MAX_MEMBERS, Cluster
-from .rows import README_LABELS, TRIALS, Row
+from .rows import README_LABELS, README_LINKS, TRIALS, Row
 from .sides import ADAPTER_PROGRAMS, AGENT, MINIMAL, README_SIDES, SERF, SIDES, Side
 
 # The traffic of the joins ends within this time.
@@ -107,14 +107,17 @@ class Comparison:
     def as_markdown(self) -> str:
         """Returns the table of all figures, followed by the README's excerpt if the run has all of its rows."""
         names = [side.name for side in self._sides]
-        parts = [self._format_table(list(self._table), names)]
+        parts = [self._format_table(list(self._table), names, links={})]
         if all(label in self._table for label in README_LABELS):
-            parts.append(self._format_table(README_LABELS, [name for name in README_SIDES if name in names]))
+            shown = [name for name in README_SIDES if name in names]
+            parts.append(self._format_table(README_LABELS, shown, links=README_LINKS))
         return "\n\n".join([*parts, *(f"FAILED: {failure}" for failure in self.failures.values())])
 
-    def _format_table(self, labels: Sequence[str], names: Sequence[str]) -> str:
+    def _format_table(self, labels: Sequence[str], names: Sequence[str], *, links: Mapping[str, str]) -> str:
         rows = [[f"{self._members} members", *names], ["---"] * (len(names) + 1)]
-        rows += [[label, *(self._table[label].get(name, "") for name in names)] for label in labels]
+        for label in labels:
+            title = f"{label} ({links[label]})" if label in links else label
+            rows.append([title, *(self._table[label].get(name, "") for name in names)])
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
         return "\n".join(f"| {' | '.join(map(str.ljust, row, widths))} |" for row in rows)
 

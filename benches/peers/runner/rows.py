@@ -236,3 +236,10 @@ README_LABELS = [
     "idle member: KiB of private memory",
     "program: MB of code and data",
 ]
+
+# The links that follow a label in the README.
+README_LINKS = {
+    "program: MB of code and data": (
+        "[membership example](examples/membership/src/main.rs), [size profile](docs/memory.md#program-size)"
+    ),
+}
