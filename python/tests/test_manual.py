@@ -24,8 +24,21 @@ from .support import Case, eventually, soon
 DOCS = Path(os.environ.get("GOSSIP_MANUAL", Path(__file__).parents[2])) / "docs"
 
 
-def recipes(page: str) -> list[str]:
-    return re.findall(r"```python\n(.*?)```", (DOCS / page).read_text(), re.DOTALL)
+def split_manual() -> tuple[str, str]:
+    """Returns the text about the package and the text about the job queue, which had its own page in 0.1.8."""
+    page = (DOCS / "python.md").read_text()
+    if (job_queue := DOCS / "job-queue.md").exists():
+        return page, job_queue.read_text()
+
+    (section,) = re.findall(r"^## A job queue for a web service$.*?(?=^## |\Z)", page, re.DOTALL | re.MULTILINE)
+    return page.replace(section, ""), section
+
+
+def recipes(text: str) -> list[str]:
+    return re.findall(r"```python\n(.*?)```", text, re.DOTALL)
+
+
+PACKAGE_RECIPES, JOB_QUEUE_RECIPES = map(recipes, split_manual())
 
 
 async def tokens(question: str) -> AsyncIterator[str]:
@@ -52,7 +65,7 @@ class ManualTest(Case):
 
     async def test_the_first_program_runs_in_two_processes(self) -> None:
         await (await self.member("gone")).close()
-        for program in [await self.program(recipes("python.md")[0]) for _ in range(2)]:
+        for program in [await self.program(PACKAGE_RECIPES[0]) for _ in range(2)]:
             self.assertRegex(await self.line(program), "^.+ has read 11 characters$")
 
     async def test_the_recipes_of_the_package(self) -> None:
@@ -68,16 +81,14 @@ class ManualTest(Case):
             answering = asyncio.create_task(answer_start())
             given = {"model": SimpleNamespace(stream=tokens), "save": mock.AsyncMock(), "score": score}
             # Another test runs the first one, which is a whole program.
-            names = await self.run_recipes(
-                recipes("python.md")[1:], mesh=mesh, questions="ab", documents=["ab"], **given
-            )
+            names = await self.run_recipes(PACKAGE_RECIPES[1:], mesh=mesh, questions="ab", documents=["ab"], **given)
             await answering
         self.assertEqual((names["texts"], names["scores"], names["message"].value), (["because"] * 2, [2], 7))
         self.assertEqual((await mesh.get_agreed("config"))[0], "new")
 
     async def test_the_recipes_of_the_job_queue(self) -> None:
         mesh = await self.member("a")
-        declaring, submitting, _periodic, testing, _django = recipes("job-queue.md")
+        declaring, submitting, _periodic, testing, _django = JOB_QUEUE_RECIPES
         sources = [declaring, "mesh.offer(make_report)", submitting, testing]
         names = await self.run_recipes(sources, mesh=mesh)
         self.assertEqual((names["report"].pages, (await names["found"].status()).attempt), (3, 2))
@@ -87,7 +98,7 @@ class ManualTest(Case):
     async def test_periodic_work_goes_on_when_its_leader_stops(self) -> None:
         a, b = await self.pair()
         await a.set_committee("a")
-        every = (await self.run_recipes([recipes("job-queue.md")[2]]))["every"]
+        every = (await self.run_recipes([JOB_QUEUE_RECIPES[2]]))["every"]
         now = 0.0
         every.__globals__["time"] = SimpleNamespace(time=lambda: now)
         runs: list[str] = []

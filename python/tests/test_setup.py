@@ -6,7 +6,7 @@ from pathlib import Path
 
 from .support import soon
 from .test_command import CommandCase
-from .test_manual import recipes
+from .test_manual import JOB_QUEUE_RECIPES
 
 SETUP = """
 import asyncio
@@ -92,7 +92,7 @@ class SetupTest(CommandCase):
 
     @unittest.skipUnless(importlib.util.find_spec("django"), "needs django")
     async def test_with_the_recipe_a_django_job_never_gets_a_dead_connection(self) -> None:
-        recipe = recipes("job-queue.md")[-1]
+        recipe = JOB_QUEUE_RECIPES[-1]
         self.assertIn(recipe, (Path(__file__).parents[1] / "examples/django_setup.py").read_text())
         modules = {"settings": SETTINGS, "django_setup": recipe, "queries": QUERIES}
         for name, source in modules.items():

@@ -281,6 +281,7 @@ fn a_reload_reports_a_new_token_and_new_keys_without_effect() {
 
 #[test]
 fn the_recipe_of_the_job_queue_keeps_the_invite_out_of_the_environment() {
-    let page = fs::read_to_string(crate::manual::root().join("docs/job-queue.md")).unwrap();
-    assert!(page.contains("--invite-file mesh.invite --sealed-only") && !page.contains("GOSSIP_INVITE="));
+    let page = fs::read_to_string(crate::manual::root().join("docs/python.md")).unwrap();
+    let recipe = page.split("\n## ").find(|section| section.starts_with("A job queue for a web service\n")).unwrap();
+    assert!(recipe.contains("--invite-file mesh.invite --sealed-only") && !recipe.contains("GOSSIP_INVITE="));
 }
