@@ -15,47 +15,35 @@ mod start;
 
 pub use start::{Driven, node, run};
 
-/// Compiles and runs the code in the guide to writing an adapter.
+/// Compiles the Rust code of the README and the manual, and runs what it can.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/driving.md")]
-struct Driving;
-
-/// Compiles the code on the page about membership.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/membership.md")]
-struct Membership;
-
-/// Compiles the code on the page that compares systems.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/comparison.md")]
-struct Comparison;
-
-/// Compiles the code in the README.
-#[cfg(doctest)]
-#[doc = include_str!("../../README.md")]
-struct Readme;
-
-/// Compiles the code on the page about keys.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/keys.md")]
-struct Keys;
-
-/// Compiles the code on the page about messages.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/messages.md")]
-struct Messages;
-
-/// Compiles the code on the page about tasks.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/tasks.md")]
-struct Tasks;
-
-/// Compiles the code on the page about the committee.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/committee.md")]
-struct Committee;
-
-/// Compiles the code on the page about the adapters.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/adapters.md")]
-struct Adapters;
+mod manual {
+    #[doc = include_str!("../../README.md")]
+    mod readme {}
+    #[doc = include_str!("../../docs/adapters.md")]
+    mod adapters {}
+    #[doc = include_str!("../../docs/backup.md")]
+    mod backup {}
+    #[doc = include_str!("../../docs/committee.md")]
+    mod committee {}
+    #[doc = include_str!("../../docs/driving.md")]
+    mod driving {}
+    #[doc = include_str!("../../docs/keys.md")]
+    mod keys {}
+    #[doc = include_str!("../../docs/membership.md")]
+    mod membership {}
+    #[doc = include_str!("../../docs/memory.md")]
+    mod memory {}
+    #[doc = include_str!("../../docs/messages.md")]
+    mod messages {}
+    #[doc = include_str!("../../docs/monitoring.md")]
+    mod monitoring {}
+    #[doc = include_str!("../../docs/operating.md")]
+    mod operating {}
+    #[doc = include_str!("../../docs/security.md")]
+    mod security {}
+    #[doc = include_str!("../../docs/tasks.md")]
+    mod tasks {}
+    #[doc = include_str!("../../docs/internals/edge-cases.md")]
+    mod edge_cases {}
+}

@@ -55,7 +55,7 @@ spec:
             matchLabels: {app: gossip}
       containers:
         - name: agent
-          image: registry.example.net/gossip:0.1
+          image: registry.example.net/gossip:0.2
           args:
             - agent
             - --name=$(POD_NAME)

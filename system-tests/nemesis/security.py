@@ -12,7 +12,7 @@ from .report import Aborted
 
 
 class Security:
-    """Follows the steps in docs/security.md and docs/security.md."""
+    """Follows the steps in docs/security.md."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.report, self.random = cluster, cluster.report, cluster.random("keys")

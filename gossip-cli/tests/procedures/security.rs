@@ -1,4 +1,4 @@
-//! The procedures of `docs/keyring.md` and `docs/security.md`, and their usual mistakes.
+//! The procedures of `docs/security.md`, and their usual mistakes.
 //! The member `off` is stopped during each procedure.
 
 use std::fs;

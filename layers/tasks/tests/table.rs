@@ -1,4 +1,4 @@
-//! Prints the figures in `docs/benchmarks.md`:
+//! Prints the figures in `docs/internals/measurements.md`:
 //! `cargo test --release -p gossip-tasks --test tasks table -- --ignored --nocapture`.
 //! `GOSSIP_SEEDS=1..3` and `MEMBERS=16` make it faster, `ONLY=partition` prints the lines that contain this word.
 

@@ -1,4 +1,5 @@
-//! Decides whether a member can detect that it may have missed a TTL renewal, using the conditions in `docs/keys.md`.
+//! Decides whether a member can detect that it may have missed a TTL renewal, using the conditions in
+//! `docs/internals/edge-cases.md`.
 
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use super::report::{Verdict, Violation};
 use super::script::History;
 use super::values::Bits;
 
-/// The limit on the memory of expired keys that `docs/keys.md` states, and an allowance for the rest of a snapshot.
+/// The limit on the memory of expired keys that the manual states, and an allowance for the rest of a snapshot.
 const MAX_EXPIRED_BYTES: usize = 4 << 20;
 const OTHER_BYTES: usize = 200_000;
 

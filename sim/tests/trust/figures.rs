@@ -1,4 +1,4 @@
-//! Measures the figures quoted in `docs/tasks.md`.
+//! Measures the figures quoted in `docs/internals/measurements.md`.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
