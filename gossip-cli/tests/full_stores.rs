@@ -51,6 +51,21 @@ fn a_partial_export_needs_local() {
 }
 
 #[test]
+fn a_partial_replica_deletes_a_prefix_only_by_force() {
+    let site = Site::new();
+    let [whole, small] = start(&site);
+    let keys = |agent: &Agent| agent.run(&["list"]).ok().stdout;
+    let prefix = keys(&small)[..1].to_owned();
+
+    small.run(&["delete", "--prefix", &prefix]).refused(9, &["has refused keys", "another member", "--force"]);
+    assert!(keys(&small).starts_with(&prefix));
+
+    // Deleting is how a full store frees space, so it must stay possible.
+    assert_ne!(small.ask(&["delete", "--prefix", &prefix, "--force"])["deleted"], 0);
+    whole.run(&["delete", "--prefix", &prefix]).ok();
+}
+
+#[test]
 fn a_founding_is_not_advised_and_needs_force() {
     let site = Site::new();
     let [_whole, small] = start(&site);

@@ -4,9 +4,9 @@ import asyncio
 import pickle
 from unittest import mock
 
-from gossip_mesh import Change, Error, InvalidInput, Message, NotFound
+from gossip_mesh import Change, Error, Incomplete, InvalidInput, Message, NotFound
 
-from .support import PATIENCE, Case, eventually, soon, take
+from .support import CONFIG, PATIENCE, Case, eventually, soon, take
 
 VALUES = [
     "",
@@ -78,6 +78,21 @@ class DataTest(Case):
             self.assertEqual([await a.delete_prefix("old/"), await a.delete_prefix("old/")], [5, 0])
         self.assertEqual(await a.delete_prefix("old/", own=True), 1)
         self.assertEqual(await a.items(), {"older": 1})
+
+    async def test_a_partial_replica_deletes_a_prefix_only_by_force(self) -> None:
+        a = await self.member("a")
+        await a.update({f"old/{number}": number for number in range(40)})
+        config = self.folder / "small.toml"
+        config.write_text(CONFIG + "[kv]\nmax_entries = 16\n")
+        small = await self.member("small", args=["--config", str(config)])
+
+        async def has_refused_keys() -> bool:
+            return any(it["kind"] == "partial_view" for it in (await small.api.call("GET /v1/status"))["problems"])
+
+        await eventually(has_refused_keys)
+        with self.assertRaises(Incomplete):
+            await small.delete_prefix("old/")
+        self.assertGreater(await small.delete_prefix("old/", force=True), 0)
 
     async def test_an_update_with_an_unwritable_key_writes_nothing(self) -> None:
         a, _b = await self.pair()

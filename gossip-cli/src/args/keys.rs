@@ -267,6 +267,9 @@ pub(crate) struct DeleteArgs {
     /// Delete all keys that start with KEY, which may not be empty; @NAME/ selects the own keys of member NAME
     #[arg(long, conflicts_with_all = ["field", "if_version", "expires", "agreed"])]
     pub(crate) prefix: bool,
+    /// With --prefix, delete the keys that this agent has, even if it has refused others because of its limits
+    #[arg(long, requires = "prefix")]
+    pub(crate) force: bool,
     /// Delete only this field of a map. Repeat for nested maps
     #[arg(long, value_name = "NAME")]
     pub(crate) field: Vec<String>,

@@ -6,7 +6,6 @@ use gossip_api::current::{DeleteKeys, DeletedKeys, millis};
 use indicatif::ProgressBar;
 
 use super::http::Client;
-use super::status::has_partial_view;
 use super::tasks::style;
 use super::write::print_acks;
 use crate::args::DeleteArgs;
@@ -18,11 +17,10 @@ const PAGE: u64 = 16_384;
 const AWAITED_PAGE: u64 = 1024;
 
 pub(super) async fn delete_prefix(client: &Client, args: DeleteArgs, json: bool) -> Result<(), Failure> {
-    // Deleting keys may make room, so this must be known beforehand.
-    let is_partial = has_partial_view(client).await;
     let mut request = filled!(DeleteKeys {
         prefix: args.key,
         own: args.own,
+        force: args.force,
         wait: args.wait.wait,
         timeout_ms: args.wait.timeout.map(millis),
     });
@@ -53,9 +51,6 @@ pub(super) async fn delete_prefix(client: &Client, args: DeleteArgs, json: bool)
     }
     bar.finish_and_clear();
 
-    if is_partial {
-        output::warn("this agent has refused keys, and has not deleted those; repeat the command on another member");
-    }
     show(&total, json)?;
     verdict
 }

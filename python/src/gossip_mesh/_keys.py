@@ -104,16 +104,17 @@ class Keys(Session):
             return False
         return True
 
-    async def delete_prefix(self, prefix: str, *, own: bool = False) -> int:
+    async def delete_prefix(self, prefix: str, *, own: bool = False, force: bool = False) -> int:
         """Deletes all keys with a prefix, which must not be empty. Returns their number.
 
-        It is not atomic, but safe to repeat after an error. Raises `Incomplete` if the member has not joined yet.
+        It is not atomic, but safe to repeat after an error. Raises `Incomplete` if the member has not joined yet,
+        or if it has refused keys because of its limits. In the latter case, `force` deletes the keys that it has.
         """
         deleted = 0
         after: str | None = None
         while True:
             page = await self.api.call(
-                "DELETE /v1/keys", prefix=prefix, own=own, limit=_DELETIONS_PER_CALL, after=after
+                "DELETE /v1/keys", prefix=prefix, own=own, force=force, limit=_DELETIONS_PER_CALL, after=after
             )
             deleted += int(page["deleted"])
             if (after := page.get("next")) is None:

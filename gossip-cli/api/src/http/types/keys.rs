@@ -72,6 +72,8 @@ parameters! {
         pub own: bool,
         /// Start after this key. To continue a deletion, pass `next` from the previous response.
         pub after: Option<String>,
+        /// Delete the keys that this agent has, even if it has refused others because of its limits.
+        pub force: bool,
         /// Maximum number of keys to delete.
         pub limit: Option<NonZeroU64>,
         /// Members that must acknowledge each deletion before the agent responds: a number of other members, all live

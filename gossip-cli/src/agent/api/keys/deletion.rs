@@ -18,6 +18,7 @@ use crate::agent::api::error::{ApiError, of_key};
 use crate::agent::api::gate;
 use crate::agent::api::state::State;
 use crate::agent::keyname;
+use crate::exit::Failure;
 
 /// Maximum number of keys deleted under one lock of the node.
 const BATCH: usize = 256;
@@ -28,13 +29,17 @@ const MAX_UNSAVED: usize = 4096;
 
 /// Deletes the selected keys, up to the request's limit.
 pub(crate) async fn delete(state: &State, request: DeleteKeys) -> Result<DeletedKeys, ApiError> {
-    let DeleteKeys { prefix, own, after, limit, wait, timeout_ms, .. } = request;
+    let DeleteKeys { prefix, own, after, force, limit, wait, timeout_ms, .. } = request;
     let wait = Wait::read(wait.as_deref(), timeout_ms)?;
     let scope = scope_of(state, &prefix, own)?;
     state.check_deletion_wait(&prefix, scope, wait.quorum)?;
     let after = cursor::parse(after.as_deref(), own, state.me)?;
     gate::await_keys(state).await?;
     state.check_open(&prefix)?;
+    if !force && state.handle.inspect(|node, _| node.has_refused_keys()) {
+        let failure = Failure::incomplete("this agent has refused keys, so it cannot delete all keys with a prefix");
+        return Err(failure.hint("use another member; --force deletes the keys that this agent has").into());
+    }
 
     let mut deletion = Deletion {
         state,
