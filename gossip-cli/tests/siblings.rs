@@ -1,5 +1,7 @@
 //! Siblings: values written concurrently to the same key.
 
+use serde_json::json;
+
 use crate::support::{Agent, Site};
 
 /// Starts two members that wrote `k` before they met.
@@ -60,4 +62,28 @@ fn a_counter_has_none() {
     let ended = agent.run(&["siblings", "k"]).ok();
     assert_eq!(ended.stdout, "");
     assert!(ended.stderr.contains("counter"), "{ended:?}");
+}
+
+#[test]
+fn concurrent_values_of_other_types_are_listed() {
+    let site = Site::new();
+    let (a, b) = (site.start("a", &[]), site.start("b", &[]));
+    a.run(&["set", "k", "of a"]).ok();
+    a.run(&["add", "typed", "x"]).ok();
+    for key in ["k", "typed"] {
+        b.run(&["incr", key, "5"]).ok();
+    }
+    a.run(&["join", b.addr()]).ok();
+    for key in ["k", "typed"] {
+        a.poll("both types", |a| a.ask(&["get", key])["also"].get(0).cloned());
+    }
+
+    let version = &versions(&a)[0].1;
+    assert_eq!(a.run(&["siblings", "k"]).ok().stdout, format!("{version}\tof a\ncounter\t5\n"));
+    assert_eq!(a.ask(&["siblings", "k"])["also"], json!([{ "type": "counter", "value": 5 }]));
+    let typed = a.run(&["siblings", "typed"]).ok();
+    assert_eq!((&*typed.stdout, &*typed.stderr), ("counter\t5\nset\t[\"x\"]\n", ""));
+
+    a.run(&["resolve", "k", "--pick", version]).ok();
+    assert_eq!(a.run(&["siblings", "k"]).ok().stdout.lines().count(), 1);
 }

@@ -69,7 +69,9 @@ Examples:
   gossip siblings config --json | jq -r '.siblings[].version'
 
 Each line shows a version and its value. Usually there is only one. Values are siblings if they were written
-concurrently, with neither writer aware of the other's write. `gossip get` returns the one with the latest timestamp.";
+concurrently, with neither writer aware of the other's write. `gossip get` returns the one with the latest timestamp.
+If members wrote different types concurrently, values other than text or bytes follow, each with its type instead of a
+version. With --json, these are in `also`.";
 const RESOLVE_EXAMPLES: &str = "\
 Examples:
   gossip resolve config 'both of them'

@@ -31,22 +31,30 @@ pub(super) async fn get(client: &Client, args: GetArgs, json: bool) -> Result<()
 }
 
 pub(super) async fn siblings(client: &Client, args: SiblingsArgs, json: bool) -> Result<(), Failure> {
-    let Entry { key, content, version, mut siblings, .. } =
+    let Entry { key, mut content, version, mut siblings, .. } =
         client.call(&GetKey { key: args.key, own: args.own, local: false }).await?.typed;
-    if siblings.is_empty() && content.kind == ValueType::Register {
-        let (value, value_hex) = digits::split(&content.bytes());
-        siblings.push(Sibling { value, value_hex, version });
+    let kind = content.kind;
+    let mut also = std::mem::take(&mut content.also);
+    if kind == ValueType::Register {
+        if siblings.is_empty() {
+            let (value, value_hex) = digits::split(&content.bytes());
+            siblings.push(Sibling { value, value_hex, version });
+        }
+    } else if !also.is_empty() {
+        also.insert(0, content);
     }
+
     if json {
-        return output::json(&json!({ "key": key, "siblings": siblings }));
+        return output::json(&json!({ "key": key, "siblings": siblings, "also": also }));
     }
-    if siblings.is_empty() {
-        output::note(&format!("no siblings: a {} merges concurrent changes automatically", content.kind));
+    if siblings.is_empty() && also.is_empty() {
+        output::note(&format!("no siblings: a {kind} merges concurrent changes automatically"));
     }
-    siblings.iter().try_for_each(|Sibling { value, value_hex, version }| {
+    for Sibling { value, value_hex, version } in &siblings {
         let value = digits::join(value.as_deref(), value_hex.as_deref());
-        output::line(&format!("{version}\t{}", output::printable_bytes(&value)))
-    })
+        output::line(&format!("{version}\t{}", output::printable_bytes(&value)))?;
+    }
+    also.iter().try_for_each(|other| output::line(&format!("{}\t{}", other.kind, typed::in_one_line(other))))
 }
 
 pub(super) async fn resolve(client: &Client, args: ResolveArgs, json: bool) -> Result<(), Failure> {
