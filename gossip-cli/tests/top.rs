@@ -61,6 +61,21 @@ fn busy_slots_count_the_tasks_of_all_members() {
 }
 
 #[test]
+fn a_finished_task_is_counted_only_by_its_owner() {
+    let site = Site::new();
+    let owner = site.start("a", &[]);
+    let other = site.start("b", &["--join", owner.addr()]);
+    owner.wait_for_alive(&["b"]);
+    let task = owner.run(&["submit", "--can", "fly", "--text", "x"]).ok().stdout;
+    owner.run(&["task", "cancel", task.trim()]).ok();
+    other.poll("the finished copy", |other| other.get("/v1/tasks?all=true&state=cancelled")["tasks"].get(0).cloned());
+
+    let text = other.run(&["top"]).ok().stdout;
+    assert!(text.contains(" 0 ended\n") && text.contains(" kept for a"), "{text}");
+    assert_eq!([&other, &owner].map(|agent| agent.ask(&["top"])["task_counts"]["ended"].clone()), [0, 1]);
+}
+
+#[test]
 fn a_missing_agent_and_a_wrong_interval_are_refused() {
     let site = Site::new();
     gossip(&["top", "--socket", &site.arg("none")]).refused(3, &["no agent"]);

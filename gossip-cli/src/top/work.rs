@@ -22,7 +22,7 @@ const MAX_NOTE: usize = 200;
 #[derive(Clone, Default)]
 pub(super) struct Work {
     pub(super) tasks: Vec<Task>,
-    /// The numbers of all tasks by state.
+    /// The numbers of this agent's tasks by state, and of the unfinished ones that it keeps for other members.
     pub(super) task_counts: Option<StateCounts>,
     pub(super) skills: Vec<SkillCounts>,
     /// Number of tasks that are not listed.
@@ -48,10 +48,17 @@ pub(super) struct Table {
 impl Work {
     pub(super) async fn look(client: &Client) -> Result<Self, Failure> {
         let listed = client.call(&ListTasks { all: true, limit: Some(TASKS), ..ListTasks::default() }).await?;
+        // The counts of that list include finished copies, which their owners count too.
+        let own = client.call(&ListTasks { limit: Some(0), ..ListTasks::default() }).await?.typed.counts;
+        let task_counts = listed.counts.clone().zip(own).map(|(mut counts, own)| {
+            counts.ended = own.ended;
+            counts
+        });
+
         let mut workers = client.call(&ListWorkers).await?.typed.workers;
         workers.sort_by(|a, b| a.trust.total_cmp(&b.trust).then_with(|| a.name.cmp(&b.name)));
         let mut work = Self {
-            task_counts: listed.counts.clone(),
+            task_counts,
             more_tasks: listed.more,
             tasks: listed.typed.tasks,
             skills: listed.typed.skills.unwrap_or_default(),
@@ -196,12 +203,13 @@ fn worker(it: &Worker, agent: &Info) -> Vec<String> {
 }
 
 fn task(it: &Task, agent: &Info) -> Vec<String> {
+    let kept_for = it.owner.as_ref().filter(|owner| **owner != agent.name);
     // Only the owner knows whether an unfinished task has started.
-    let kept_for = it.owner.as_ref().filter(|owner| **owner != agent.name && !it.state.has_ended());
-    let state = if kept_for.is_some() { "copy".into() } else { it.state.to_string() };
-    let note = match kept_for {
-        Some(owner) => format!("kept for {owner}"),
-        None => it.why.as_ref().or(it.progress.as_ref()).map(|note| cut(note, MAX_NOTE)).unwrap_or_default(),
+    let state = if kept_for.is_some() && !it.state.has_ended() { "copy".into() } else { it.state.to_string() };
+    let note = match (kept_for, &it.why) {
+        (Some(owner), Some(why)) if it.state.has_ended() => format!("kept for {owner}: {}", cut(why, MAX_NOTE)),
+        (Some(owner), _) => format!("kept for {owner}"),
+        (None, why) => why.as_ref().or(it.progress.as_ref()).map(|note| cut(note, MAX_NOTE)).unwrap_or_default(),
     };
     vec![it.task.clone(), it.can.clone(), state, or_dash(it.worker.as_ref()), format!("{} s", it.age_ms / 1000), note]
 }
