@@ -42,7 +42,8 @@ pub(super) fn effects(before: &Present, change: Change, outcome: &Outcome) {
     }
 }
 
-/// Prints the replacement invite and the members that are missing the new key. Fails if any of them is live.
+/// Prints the replacement invite and the members that are missing the new key. Fails if any of them is live,
+/// or if the change has reached only a minority.
 pub(super) async fn result(
     client: &Client,
     outcome: &Outcome,
@@ -75,29 +76,37 @@ pub(super) async fn result(
         invite.into_iter().try_for_each(output::line)?;
     }
 
-    if !coverage.is_majority() {
-        output::warn(&format!(
-            "the change has reached only {} of {} members, so this agent may be in a minority partition; keep it \
-             running, because the others accept the old key until they reconnect",
-            coverage.reached,
-            coverage.reached + coverage.missed
-        ));
-    } else if behind.is_empty() {
-        output::note("the key has changed, and all live members use it");
+    if !behind.is_empty() {
+        let names = behind.join(", ");
+        return Err(Failure::unacknowledged(format!(
+            "the key has changed, but these members are not using it yet: {names}"
+        ))
+        .hint("they fetch the new key automatically while this agent runs; `gossip status` on each shows why not"));
     }
-
-    if behind.is_empty() {
+    if coverage.is_majority() {
+        output::note("the key has changed, and all live members use it");
         return Ok(());
     }
-    let names = behind.join(", ");
-    Err(Failure::unacknowledged(format!("the key has changed, but these members are not using it yet: {names}"))
-        .hint("they fetch the new key automatically; if they do not, run `gossip status` on each to find out why"))
+
+    let Coverage { reached, missed, down } = coverage;
+    let extent = format!("the change has reached only {reached} of {} members", reached + missed);
+    if down < reached {
+        // The others have left, so no command could confirm the change.
+        output::warn(&format!("{extent}; keep this agent running, because the others still have the old key"));
+        return Ok(());
+    }
+    Err(Failure::unacknowledged(format!("{extent}, so this agent may be in a minority partition")).hint(
+        "keep it running, because the others accept the old key until they reconnect; if they are gone permanently, \
+         run `gossip force-leave --all-down`",
+    ))
 }
 
 /// The numbers of members with and without the new key, including the local agent.
 struct Coverage {
     reached: usize,
     missed: usize,
+    /// The members that are down, and may be running behind a partition.
+    down: usize,
 }
 
 impl Coverage {
@@ -110,7 +119,7 @@ impl Coverage {
         // They do count if the agent is alone, because it then holds the only copy of the change.
         let down = client.call(&GetStatus).await.map_or(absent, |status| status.members.down);
         let unreachable = if reached == 1 { absent.max(down) } else { down };
-        Self { reached, missed: outcome.behind.len() + unreachable }
+        Self { reached, missed: outcome.behind.len() + unreachable, down }
     }
 
     fn is_majority(&self) -> bool {
