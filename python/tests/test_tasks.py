@@ -6,9 +6,11 @@ import contextlib
 import io
 import os
 from collections.abc import AsyncIterator, Iterator
+from typing import Any
 from unittest import mock
 
-from gossip_mesh import AgentUnreachable, InvalidInput, TaskFailed
+from gossip_mesh import AgentUnreachable, InvalidInput, TaskFailed, Unconfirmed
+from gossip_mesh._submitter import Submitter
 
 from .support import LONG, PATIENCE, Case, eventually, soon, take
 
@@ -22,6 +24,26 @@ def reverse(data: bytes) -> bytes:
 
 
 class TaskTest(Case):
+    async def test_submit_raises_if_the_task_was_not_replicated(self) -> None:
+        a = await self.member("a")
+        a.worker("reverse")(reverse)
+        accept = Submitter._accept
+
+        def accept_with(**fields: str) -> Any:
+            """A real replication timeout takes 20 s."""
+            return mock.patch.object(Submitter, "_accept", lambda it, ticket, line: accept(it, ticket, line | fields))
+
+        with accept_with(error="replication timed out", kind="task_not_safe"):
+            with self.assertRaisesRegex(Unconfirmed, "replication timed out") as raised:
+                await soon(a.submit("reverse", b"ab"))
+            # A result makes the replicas unnecessary.
+            self.assertEqual(await soon(a.run("reverse", b"cd")), "dc")
+        self.assertEqual(raised.exception.kind, "task_not_safe")
+        self.assertEqual(await soon(a.task(raised.exception.task).result()), "ba")
+
+        with accept_with(warning="too few members are available"):
+            await soon(a.submit("reverse", b"ef"))
+
     async def test_a_task_runs_on_the_member_with_the_skill(self) -> None:
         a, b = await self.pair()
         b.worker("reverse")(reverse)

@@ -96,6 +96,8 @@ class Tasks:
     def submit(self, skill: Skill, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]:
         """Submits a task, and returns once it has been replicated to other members.
 
+        Raises `Unconfirmed` if the task was accepted, but could not be saved or replicated in time.
+
         If the call is interrupted, the task may still run. To repeat it safely, use an `idempotency_key`.
         """
         ticket, kind = self._inner._prepare(skill, value, None, options, is_awaited=False)

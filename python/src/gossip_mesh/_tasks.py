@@ -21,7 +21,7 @@ from ._submitter import Submitter
 from ._ticket import Ticket
 from ._values import Kind, decode_line, decode_result, parse
 from ._workers import Workers
-from .errors import InvalidInput, TaskFailed
+from .errors import InvalidInput, TaskFailed, Unconfirmed
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -91,6 +91,8 @@ class Tasks(Workers):
     async def submit(self, skill: Skill, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]:
         """Submits a task, and returns once it has been replicated to other members.
 
+        Raises `Unconfirmed` if the task was accepted, but could not be saved or replicated in time.
+
         Not cancel safe: the task may still run. To submit it again safely, use an `idempotency_key`.
         """
         return await self._submit(*self._prepare(skill, value, None, options, is_awaited=False))
@@ -101,6 +103,11 @@ class Tasks(Workers):
         await ticket.until(lambda: ticket.id)
         if not ticket.id:
             ticket.result()
+        if ticket.unconfirmed:
+            error = Unconfirmed(ticket.unconfirmed, "the task may still run: `mesh.task(error.task)` follows it")
+            error.kind = "task_not_safe"
+            error.task = ticket.id
+            raise error
         self._collector.add(ticket)
         return Task(ticket, self._submitter, kind)
 

@@ -25,6 +25,8 @@ class Ticket:
         self.is_awaited = False
         self.is_duplicate = False
         self.is_cancelled = False
+        # The agent's reason why the accepted task has not been saved or replicated.
+        self.unconfirmed: str | None = None
         # The number of calls that follow the task to its end.
         self.followers = 0
         self.worker: str | None = None

@@ -42,6 +42,9 @@ class Busy(Error):
 class Unconfirmed(Error):
     """The outcome is unknown: the operation may have taken effect, or may still do so."""
 
+    task = ""
+    """The id of the task, if the error comes from `submit` and the agent has accepted the task."""
+
 
 class Incomplete(Error):
     """The member lacks the data to answer, for example because it has not joined yet. Nothing was changed."""
