@@ -240,9 +240,15 @@ impl Log {
             return;
         }
         let id = message.id();
-        if let Some(record) = self.origins.get(&id.origin).and_then(|latest| latest.record(id.generation)) {
-            let seen = SeenMessage { origin: id.origin(), short_name, number: id.sequence, age, is_for_subscribers };
-            self.heads.record_message(now, &seen, record);
+        let Some(record) = self.origins.get_mut(&id.origin).and_then(|it| it.record_mut(id.generation)) else { return };
+        let seen = SeenMessage { origin: id.origin(), short_name, number: id.sequence, age, is_for_subscribers };
+        self.heads.record_message(now, &seen, record);
+
+        if id.sequence < record.from
+            && let Some(after) = self.heads.expected_after(now, &seen)
+            && record.watch_holes_after(after)
+        {
+            self.holes_at.get_or_insert(now + CHECK_INTERVAL);
         }
     }
 

@@ -204,13 +204,17 @@ impl Origin {
         (1..=self.top).contains(&low).then_some((low, self.top))
     }
 
-    /// Returns the first missing sequence number above `after` that gap detection does not cover.
+    /// Extends gap detection to the holes above `after`. Returns whether it did not cover all of them yet.
     ///
-    /// Gap detection starts at the first message that arrived. If older messages are pulled later, holes between them
-    /// are not tracked.
-    pub(super) fn first_unwatched(&self, after: u64) -> Option<u64> {
-        let lowest = Some(self.lowest).filter(|lowest| *lowest > 0)?;
-        self.missing(lowest.max(after.saturating_add(1)), self.from.saturating_sub(1)).next()
+    /// Gap detection starts at the first message that arrived, but older messages may be pulled later. Call this as
+    /// soon as the holes between those are known to be losses, because declaring a later message lost erases them.
+    pub(super) fn watch_holes_after(&mut self, after: u64) -> bool {
+        if self.lowest == 0 {
+            return false;
+        }
+        let first = self.missing(self.lowest.max(after.saturating_add(1)), self.from.saturating_sub(1)).next();
+        self.from = first.unwrap_or(self.from);
+        first.is_some()
     }
 
     /// Returns the first missing sequence number above `after` that has not been reported as lost yet. Only holes

@@ -154,6 +154,13 @@ impl Heads {
             .is_some_and(|after| number > after)
     }
 
+    /// Returns the sequence number after which this node expects a publisher's messages, given one that has just
+    /// arrived. If that one was published after this node joined, so were all later ones.
+    pub(crate) fn expected_after(&self, now: Instant, seen: &SeenMessage) -> Option<u64> {
+        let known = self.heads.get(&seen.origin)?.expected_after(self.expected_since);
+        known.or((clock(now) - millis(seen.age) >= self.expected_since).then_some(seen.number))
+    }
+
     /// Reports missing messages that have expired from every history, as `(first, last, count)`. Returns whether any
     /// record has new holes.
     pub(crate) fn review(
@@ -166,17 +173,15 @@ impl Heads {
     ) -> bool {
         let mut has_new_holes = false;
         for (origin, head) in self.heads.iter_mut().filter(|(origin, _)| origin.id != me) {
-            let record = records.get_mut(&origin.id).and_then(|latest| latest.record_mut(origin.generation));
+            let mut record = records.get_mut(&origin.id).and_then(|latest| latest.record_mut(origin.generation));
             if let Some((low, high)) = record.as_deref().and_then(Origin::received_range) {
                 head.cover(low, high);
             }
+            if let Some((record, after)) = record.as_deref_mut().zip(head.expected_after(self.expected_since)) {
+                has_new_holes |= record.watch_holes_after(after);
+            }
             let start = head.missing_start(self.expected_since);
-            let unwatched =
-                record.as_deref().and_then(|it| it.first_unwatched(head.expected_after(self.expected_since)?));
-            if start.is_none()
-                && unwatched.is_none()
-                && head.missing_end(self.expected_since, head.last.number).is_none()
-            {
+            if start.is_none() && head.missing_end(self.expected_since, head.last.number).is_none() {
                 head.deadline = None;
                 continue;
             }
@@ -191,9 +196,8 @@ impl Heads {
             }
 
             let Some(record) = record else { continue };
-            if start.is_some() || unwatched.is_some() {
-                record.watch_from(unwatched.unwrap_or(record.from));
-                has_new_holes |= unwatched.is_some();
+            if start.is_some() {
+                record.watch_from(record.from);
             }
             if end.is_some() {
                 record.declare_lost(record.top).into_iter().for_each(|holes| report(*origin, holes));
