@@ -50,7 +50,7 @@ const PUBLISH_DELAY: Duration = Duration::from_millis(300);
 pub(super) struct Nat<P> {
     /// The current relays, best first.
     relays: Vec<OwnRelay<P>>,
-    /// Lost relays and their addresses, most recent first.
+    /// Former relays and their addresses, most recent first.
     former: Vec<(NodeId, P)>,
     /// The next round of relay discovery, and when it is due.
     discovery: Option<(u32, Instant)>,
@@ -336,9 +336,13 @@ impl<P: Peer> Relay<P> {
         if lane == Lane::Datagram && path.addr == cx.table.row(ME).addr && nat.moved_from.is_none() {
             // The member sees this node at its advertised address, which suggests that no relay is needed. However,
             // members behind the same NAT see that address too. End discovery only if the member is a current or former
-            // relay, or is the one that triggered discovery.
-            let is_former = nat.former.iter().any(|(id, _)| *id == member.id);
+            // relay, has taken over the address of one, or is the one that triggered discovery.
+            let is_former = nat.former.iter().any(|(id, addr)| *id == member.id || addr == from);
             let counts = nat.has(row) || nat.trigger == Some(row) || is_former;
+            if nat.has(row) && !is_former {
+                // The remaining relays may fail before they respond, and then only this one can end discovery.
+                move_to_front(&mut nat.former, (member.id, from.clone()), 2 * RELAYS);
+            }
             nat.relays.retain(|relay| relay.row != row && !was_stream_only);
             nat.is_seen_at_own_address = !nat.is_behind_nat;
             if nat.relays.is_empty() && (counts || was_stream_only) {
