@@ -51,6 +51,12 @@ impl ReorderBuffer {
         QueueUsage { peak: self.peak, limit }
     }
 
+    /// Returns the buffered messages.
+    #[cfg(feature = "kv")]
+    pub(crate) fn waiting(&self) -> &BTreeMap<MessageId, impl Sized> {
+        &self.waiting
+    }
+
     fn hold(&mut self, waiting: Buffered) {
         let id = waiting.message.id;
         // The message may have been evicted from the history and then received again.

@@ -39,9 +39,9 @@ pub trait NodeJournalExt {
     /// so append it again before truncating the journal.
     fn member_record(&mut self, now: Instant) -> Vec<u8>;
 
-    /// Returns a counter that increases whenever the broadcast state in [`Self::member_record`] may have changed.
+    /// Returns a value that changes whenever the broadcast state in [`Self::member_record`] may have changed.
     #[cfg(feature = "broadcast")]
-    fn message_revision(&self) -> u64;
+    fn message_revision(&self) -> (u64, usize);
 
     /// Bounds the memory used for tracking changes while the disk is not accepting records. Returns `true` if changes
     /// were discarded, in which case only a new snapshot can persist them.

@@ -44,14 +44,18 @@ impl Pair {
         }
     }
 
-    fn step(&mut self, at: usize) {
+    fn step_without_sending(&mut self, at: usize) {
         let alone = &mut self.members[at];
         alone.poll();
         alone.pass(STEP);
         while let Some(file) = alone.in_flight.keys().next().copied() {
             alone.finish(file);
         }
-        let now = alone.now;
+    }
+
+    fn step(&mut self, at: usize) {
+        self.step_without_sending(at);
+        let now = self.members[at].now;
         let mut packet = [0; 1500];
         while let Some(sent) = self.members[at].member.node.poll_transmit(now, Lane::Datagram, &mut packet) {
             if let Some(to) = self.members.get_mut(sent.to as usize) {
@@ -168,5 +172,34 @@ fn restarted_member_reports_exactly_its_missed_messages() {
         let events = pair.members[RECEIVER].events.iter();
         let gaps: Vec<_> = events.filter(|event| matches!(event, Event::Gap { .. })).collect();
         assert!(matches!(gaps[..], [Event::Gap { first: 3, last: 3, .. }]), "{gaps:?}");
+    }
+}
+
+#[test]
+fn a_payload_that_was_still_downloading_at_a_stop_is_reported_as_a_gap() {
+    for has_arrived in [false, true] {
+        let mut pair = Pair::new();
+        pair.publish();
+        let Alone { member, now, .. } = &mut pair.members[SENDER];
+        member.node.broadcasts_mut(*now).send(b"t", &[7; 200_000]).unwrap();
+        pair.run(20);
+
+        // The receiver saves its state while it has only the manifest.
+        (0..150).for_each(|_| pair.step_without_sending(RECEIVER));
+        if has_arrived {
+            pair.run(6_000);
+        }
+        let received = pair.members[RECEIVER].events.iter().filter(|event| matches!(event, Event::Broadcast(_)));
+        assert_eq!(received.count(), 1 + usize::from(has_arrived));
+        let disk = pair.members.remove(RECEIVER).disk;
+        pair.run(20_000);
+
+        pair.members.push(open(RECEIVER, 2, disk));
+        pair.run(90_000);
+        let gaps = pair.members[RECEIVER].events.iter().filter_map(|event| match event {
+            Event::Gap { first, last, .. } => Some(*first..=*last),
+            _ => None,
+        });
+        assert_eq!(gaps.collect::<Vec<_>>(), Vec::from_iter((!has_arrived).then_some(2..=2)));
     }
 }

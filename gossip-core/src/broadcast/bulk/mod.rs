@@ -323,6 +323,12 @@ impl<P: Peer> Bulk<P> {
         self.next_tick = Some(self.next_tick.map_or(soon, |at| at.min(soon)));
     }
 
+    /// Returns the messages whose payloads the application is waiting for.
+    #[cfg(feature = "kv")]
+    pub(crate) fn awaited(&self) -> &BTreeMap<MessageId, impl Sized> {
+        &self.awaited
+    }
+
     fn is_downloading(&self, now: Instant) -> bool {
         self.bodies.active().any(|(_, body)| body.is_asked_for(now))
     }

@@ -2,7 +2,12 @@
 
 use core::time::Duration;
 
+#[cfg(feature = "kv")]
+use gossip_collections::BTreeSet;
+
 use super::Retention;
+#[cfg(feature = "kv")]
+use crate::broadcast::MessageId;
 use crate::broadcast::moment::Moment;
 use crate::broadcast::pull::walk::SINGLE_PAGE;
 use crate::broadcast::{Broadcast, Intent};
@@ -138,12 +143,22 @@ impl<P: Peer> Broadcast<P> {
 
 #[cfg(feature = "kv")]
 impl<P: Peer> Broadcast<P> {
-    pub(crate) fn heads_revision(&self) -> u64 {
-        self.log.heads.revision()
+    /// Returns a value that changes whenever the output of [`Self::put_heads`] may have changed.
+    pub(crate) fn heads_revision(&self) -> (u64, usize) {
+        // A late delivery changes no head, only the number of waiting messages.
+        let waiting = self.order.waiting().len() + self.fetches.open().len() + self.bulk.awaited().len();
+        (self.log.heads.revision(), waiting)
     }
 
     pub(crate) fn put_heads(&self, cx: &Cx<'_, P>, out: &mut alloc::vec::Vec<u8>) {
-        self.log.heads.put(cx.wall, &self.log.origins, out);
+        let without_content = self.fetches.open().keys().filter(|id| self.awaits_content(**id));
+        let undelivered: BTreeSet<_> =
+            self.order.waiting().keys().chain(without_content).chain(self.bulk.awaited().keys()).copied().collect();
+        let first_undelivered = |origin: Identity| {
+            let start = MessageId { origin: origin.id, generation: origin.generation, sequence: 0 };
+            undelivered.range(start..).next().filter(|id| id.origin() == origin).map(|id| id.sequence)
+        };
+        self.log.heads.put(cx.wall, &self.log.origins, &first_undelivered, out);
     }
 
     /// Restores each publisher's first and last sequence numbers, as written by [`Self::put_heads`]. Returns `None` if

@@ -49,6 +49,12 @@ impl Fetches {
         QueueUsage { peak: self.peak, limit: MAX_FETCHES }
     }
 
+    /// Returns the messages whose content is being fetched.
+    #[cfg(feature = "kv")]
+    pub(crate) fn open(&self) -> &BTreeMap<MessageId, impl Sized> {
+        &self.open
+    }
+
     pub(crate) fn forget_link(&mut self, slot: LinkSlot) {
         self.open.values_mut().for_each(|fetch| _ = fetch.slot.take_if(|of| *of == slot));
     }

@@ -15,7 +15,7 @@ pub(super) struct MemberRecord {
     /// The member table revision that `bytes` reflects.
     revision: u64,
     /// The broadcast revision that `bytes` reflects. It is not checked again before `paused_until`.
-    message_revision: u64,
+    message_revision: (u64, usize),
     paused_until: Instant,
     has_changed: bool,
     /// Whether this member has ever known another one. If not, the journal needs no record.

@@ -10,7 +10,7 @@
 //!
 //! - `expected_since`: this node expects all messages published since this time.
 //! - `quiet_through`: there are no application messages after the last message, up to this sequence number.
-//! - `accounted_through`: every expected message up to this sequence number was received or reported as lost.
+//! - `accounted_through`: every expected message up to this sequence number was delivered or reported as lost.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -36,7 +36,16 @@ impl Heads {
     }
 
     /// Serialises the heads. Writes nothing if this node has never seen another member.
-    pub(crate) fn put(&self, wall: (Instant, u64), records: &BTreeMap<NodeId, Box<Origin>>, out: &mut Vec<u8>) {
+    ///
+    /// `first_undelivered` returns a publisher's first message that has been received, but not delivered yet. A restart
+    /// loses that message, so it is saved as missing.
+    pub(crate) fn put(
+        &self,
+        wall: (Instant, u64),
+        records: &BTreeMap<NodeId, Box<Origin>>,
+        first_undelivered: &dyn Fn(Identity) -> Option<u64>,
+        out: &mut Vec<u8>,
+    ) {
         if self.expected_since == Millis::MAX {
             return;
         }
@@ -51,18 +60,19 @@ impl Heads {
             }
             out.extend(head.quiet_through.to_be_bytes());
             let record = records.get(&origin.id).and_then(|latest| latest.record(origin.generation));
-            out.extend(self.accounted_through(head, record).to_be_bytes());
+            out.extend(self.accounted_through(head, record, first_undelivered(*origin)).to_be_bytes());
         });
     }
 
-    /// Returns the sequence number up to which every expected message has been received or reported as lost.
-    fn accounted_through(&self, head: &SenderHead, record: Option<&Origin>) -> u64 {
+    /// Returns the sequence number up to which every expected message has been delivered or reported as lost.
+    fn accounted_through(&self, head: &SenderHead, record: Option<&Origin>, first_undelivered: Option<u64>) -> u64 {
         let expected_after = head.expected_after(self.expected_since).unwrap_or(head.first.number);
         let Some((_, high)) = head.covered.filter(|_| head.missing_start(self.expected_since).is_none()) else {
             return expected_after;
         };
         let first_missing = record.and_then(|record| record.first_unreported(expected_after));
-        first_missing.map_or(high, |first| first - 1).max(expected_after)
+        let first_owed = first_missing.into_iter().chain(first_undelivered).min();
+        first_owed.map_or(high, |first| first.saturating_sub(1)).max(expected_after)
     }
 
     /// Replaces the heads with those written by [`Self::put`]. Returns `None` if the data is corrupt.
