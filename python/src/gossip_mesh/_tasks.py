@@ -89,7 +89,7 @@ class Tasks(Workers):
     @overload
     async def submit(self, skill: Skills, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]: ...
     async def submit(self, skill: Skill, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]:
-        """Submits a task, and returns once it has been replicated to other members.
+        """Submits a task, and returns once it has been replicated to the members that are reachable.
 
         Raises `Unconfirmed` if the task was accepted, but could not be saved or replicated in time.
 

@@ -18,12 +18,12 @@ impl Guard {
     pub(crate) fn check_key(self, state: &State, key: &str, is_own: bool) -> Result<(), ApiError> {
         let parsed = keyname::parse(key, is_own, state.me);
         let is_internal = parsed.is_ok_and(|(scope, name)| is_internal_key(scope, name.as_bytes()));
-        self.refuse_if(is_internal, state, || format!("the internal key {key:?}"))
+        self.refuse_if(is_internal, state, || format!("changing the internal key {key:?}"))
     }
 
     /// Checks a write of an agreed key. Internal ones choose the seats, and permit tasks.
     pub(crate) fn check_agreed_key(self, state: &State, key: &str) -> Result<(), ApiError> {
-        self.refuse_if(is_internal_agreed(key), state, || format!("the internal key {key:?}"))
+        self.refuse_if(is_internal_agreed(key), state, || format!("changing the internal key {key:?}"))
     }
 
     fn refuse_if(self, is_for_operators: bool, state: &State, what: impl FnOnce() -> String) -> Result<(), ApiError> {
@@ -31,6 +31,6 @@ impl Guard {
             return Ok(());
         }
         state.http.add(Refusal::Application);
-        Err(Refusal::Application.error_with(format!("the socket for applications does not allow changing {}", what())))
+        Err(Refusal::Application.error_with(format!("the socket for applications does not allow {}", what())))
     }
 }
