@@ -12,6 +12,9 @@ use crate::input::Input;
 /// If an operation has another result than on the model.
 pub fn collections(bytes: &[u8]) {
     let mut input = Input::new(bytes);
+    if input.escape() {
+        return reassembly::flood(&mut input);
+    }
     let checks = [
         containers::map,
         containers::set,

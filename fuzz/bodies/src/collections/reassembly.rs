@@ -6,6 +6,11 @@ use gossip_collections::{Piece, Reassembly, ReassemblyLimits};
 
 use crate::input::Input;
 
+const FLOOD: u64 = 2000;
+const MAX_TOTAL: usize = 1000;
+/// Enough for four messages of four pieces each.
+const MAX_FLOOD_BYTES: u64 = 8 << 10;
+
 struct Partial {
     sender: u8,
     message: u64,
@@ -47,6 +52,24 @@ pub(super) fn reassembly(input: &mut Input<'_>) {
         let is_complete = reassembly.add(now, sender, piece, &mut whole);
         assert_eq!(is_complete.then_some(&whole), model.add(now, sender, &piece).as_ref());
     }
+}
+
+/// Floods a reassembly with pieces that differ in some of their fields. Its memory must stop growing.
+pub(super) fn flood(input: &mut Input<'_>) {
+    let [messages, messages_per_sender, pieces] = [(); 3].map(|()| 1 + input.below(4));
+    let [senders, ids, positions] = [(); 3].map(|()| [1, 3, FLOOD][input.below(3)]);
+    let bytes = &[0; 3][..input.below(4)];
+    let total = [2, MAX_TOTAL][input.below(2)];
+
+    let mut reassembly = Reassembly::new(ReassemblyLimits { messages, messages_per_sender, pieces });
+    let mut whole = Vec::new();
+    let allocations = allocation_counter::measure(|| {
+        for round in 0..FLOOD {
+            let piece = Piece { message: round % ids, total, position: round % positions, bytes };
+            reassembly.add(round, round % senders, piece, &mut whole);
+        }
+    });
+    assert!(allocations.bytes_max <= MAX_FLOOD_BYTES, "a flood has used {} bytes", allocations.bytes_max);
 }
 
 impl Model {
