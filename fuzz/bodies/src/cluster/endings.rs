@@ -3,16 +3,17 @@
 
 use std::time::Duration;
 
-use gossip_core::Status;
 use gossip_core::broadcast::{Class, MessageId, Survey};
 use gossip_core::kv::{Quorum, Scope, Version, WriteOptions};
+use gossip_core::{Identity, Status};
 
 use super::calls::{FORCE_LEAVE, LEAVE};
 use super::member::LAST_TOPIC;
 use super::network::Cluster;
-use super::oracle::{Change, Progress, Publication, Write, require};
+use super::oracle::{Change, JOIN_MARGIN, Oracle, Progress, Publication, Write, require};
 use super::payload::Payload;
 use super::recovery::SETTLE_TIME;
+use super::restarts::Data;
 use super::security::Security;
 use super::store::Call;
 use super::trace::trace;
@@ -66,9 +67,13 @@ impl Cluster {
             _ => self.confirm(),
         }
         self.await_settled();
+        self.tell(0, |_, scene, members| Oracle::check_reads(scene, members));
     }
 
     fn confirm(&mut self) {
+        if self.variant % 2 == 1 && self.can_exclude() {
+            self.rotate_key();
+        }
         let news = self.announce(0);
         if let Some(version) = news.write {
             self.await_acks(0, version, Quorum::All);
@@ -91,11 +96,34 @@ impl Cluster {
         self.members[at].is_paused = true;
         self.eventually(timeout, |cluster| cluster.check_listed(at, Status::Down));
 
+        if self.oracle().conditions.restarted.is_empty() && timeout < SETTLE_TIME {
+            let survivor = self.members[0].node();
+            assert_eq!(
+                (survivor.has_majority(), survivor.is_in_minority()),
+                (at >= 2, false),
+                "{at} of {} run",
+                at + 1
+            );
+        }
+
         let id = self.members[at].node().identity().id;
         self.report_command(0, FORCE_LEAVE, id);
         self.members[0].subject.run(|node| node.force_leave(self.now, id)).expect("it is listed as down");
         self.settle(0);
         self.eventually(SETTLE_TIME, |cluster| cluster.check_listed(at, Status::Left));
+        if self.variant % 16 == 1 {
+            self.await_forgotten(at);
+        }
+    }
+
+    /// Checks that the others list a member that has just left for `forget_after`, and no longer.
+    fn await_forgotten(&mut self, last: usize) {
+        let margin = SOLE_DETECTION_TIME;
+        self.run(self.members[0].options.config.membership.forget_after - margin);
+        self.eventually(Duration::ZERO, |cluster| cluster.check_listed(last, Status::Left));
+        self.run(2 * margin);
+        let id = self.members[last].node().identity().id;
+        assert_eq!(self.members[0].node().members().get(id), None, "m0 does not forget m{last}");
     }
 
     fn leave(&mut self, at: usize) {
@@ -130,6 +158,14 @@ impl Cluster {
         });
         self.remove(at);
         self.revoke_access(at);
+        if self.variant & 4 == 4 {
+            self.restart_in_place(at);
+        }
+        if self.variant & 8 == 8 && at > 1 {
+            self.restart_in_place(1);
+            self.await_settled();
+            self.run(JOIN_MARGIN);
+        }
 
         let news = self.announce(0);
         self.settle(0);
@@ -138,6 +174,14 @@ impl Cluster {
         let has_write = self.members[at].node().kv().key(Scope::Shared, LAST_KEY).is_some();
         let has_message = news.message.is_some_and(|id| self.oracle().messages.has_delivered(at, id));
         assert!(!has_write && !has_message, "m{at} can read new data after it has lost its access");
+    }
+
+    /// Restarts a member from its disk. It joins through the first member.
+    fn restart_in_place(&mut self, at: usize) {
+        let Identity { id, generation } = self.members[at].node().identity();
+        self.replace(at, Identity::new(id, generation + 1), vec![self.faults.address(0)], Data::Current);
+        self.members[at].subject.run(|node| node.broadcasts_mut(self.now).subscribe_all());
+        self.settle(at);
     }
 
     fn remove(&mut self, at: usize) {

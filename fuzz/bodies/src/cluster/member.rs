@@ -9,6 +9,7 @@ use gossip_core::{Config, DEFAULT_RELAY_LIMIT, Event, Identity, Instant, Lane, N
 
 use super::security::Credentials;
 use super::setup::Options;
+use super::views::Views;
 use crate::network::DELAY;
 use crate::subject::Subject;
 
@@ -32,6 +33,7 @@ pub(super) struct Member {
     pub(super) seen: Seen,
     pub(super) disk: Disk,
     lifecycle: Option<Lifecycle>,
+    views: Option<Views>,
     turns: u32,
 }
 
@@ -43,6 +45,7 @@ pub(super) struct Seen {
     pub(super) written: Option<Version>,
     pub(super) has_last_message: bool,
     pub(super) has_left: bool,
+    pub(super) has_merge_function: bool,
 }
 
 #[derive(Clone, Default)]
@@ -108,6 +111,7 @@ impl Member {
             seen,
             disk,
             lifecycle,
+            views: None,
             turns: 0,
         }
     }
@@ -151,9 +155,10 @@ impl Member {
         if !self.reads_events {
             return;
         }
-        let Self { subject, seen, lifecycle, .. } = self;
+        let Self { subject, seen, lifecycle, views, .. } = self;
         subject.read_events(|node, event| {
             opt_out(|| observe(node, event));
+            views.iter_mut().for_each(|views| views.handle_event(event));
             if let Some(Lifecycle { contacts, readiness, .. }) = lifecycle {
                 contacts.handle_event(node, now, event);
                 readiness.handle_event(node, now, event);
@@ -169,6 +174,13 @@ impl Member {
                 _ => (),
             }
         });
+    }
+
+    /// Checks the application's views of the store. A member with a memory budget has no room for them.
+    pub(super) fn check_views(&mut self, now: Instant) {
+        if self.is_up_to_date(now) && self.options.budget.is_none() {
+            self.subject.run(|node| self.views.get_or_insert_with(Views::new).check(node));
+        }
     }
 
     /// Replaces the names of a managed member's contacts. A name that is not a number cannot be resolved.
@@ -213,7 +225,7 @@ impl Member {
 
     /// Drops the node, and checks that it frees its memory.
     pub(super) fn stop(mut self) {
-        self.subject.run(|_| drop(self.lifecycle.take()));
+        self.subject.run(|_| drop((self.lifecycle.take(), self.views.take())));
         self.subject.stop();
     }
 }

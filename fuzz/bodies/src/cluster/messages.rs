@@ -8,7 +8,7 @@ use gossip_core::internal::unread::Arrears;
 use gossip_core::internal::{BroadcastsMutExt as _, NodeDirectExt as _};
 
 use super::network::Cluster;
-use super::oracle::Publication;
+use super::oracle::{PortChange, Publication, contracts};
 use super::payload::Payload;
 use crate::input::Input;
 
@@ -54,11 +54,22 @@ impl Cluster {
             is_ordered: matches!(kind, 3 | 4),
             after: self.members[at].seen.delivered.filter(|_| kind == 4),
         };
+        let publication = if input.escape() { self.add_options(at, publication, input) } else { publication };
         for _ in 0..count {
             // Equal payloads share their parts.
             let payload = Payload::new(if kind == 6 { 0 } else { self.next_serial() }, len);
             self.send_message(at, Publication { payload, ..publication.clone() }, kind == 5);
         }
+    }
+
+    /// Combines options that [`Self::publish`] chooses only one at a time.
+    fn add_options(&self, at: usize, mut publication: Publication, input: &mut Input<'_>) -> Publication {
+        let flags = input.byte();
+        publication.key = publication.key.or((flags & 1 == 1).then(|| b"a".to_vec()));
+        publication.expires = publication.expires.or((flags & 2 == 2).then(|| Duration::from_secs(3)));
+        publication.is_ordered |= flags & 12 != 0;
+        publication.after = publication.after.or(self.members[at].seen.delivered.filter(|_| flags & 8 == 8));
+        publication
     }
 
     /// `is_owned` is whether the node gets the payload's buffer. Returns `None` if the node rejects the message.
@@ -106,11 +117,13 @@ impl Cluster {
     /// Changes which messages a member receives, and how fast.
     fn select_messages(&mut self, at: usize, kind: usize, input: &mut Input<'_>) {
         let now = self.now;
+        let topic = if matches!(kind, 3..=5) { TOPICS[input.below(TOPICS.len())] } else { b"" };
+        let before = contracts::topics(self.members[at].node());
         self.members[at].subject.run(|node| {
             let mut broadcasts = node.broadcasts_mut(now);
             match kind {
-                3 | 4 => _ = broadcasts.subscribe(TOPICS[input.below(TOPICS.len())]),
-                5 => broadcasts.unsubscribe(TOPICS[input.below(TOPICS.len())]),
+                3 | 4 => _ = broadcasts.subscribe(topic),
+                5 => broadcasts.unsubscribe(topic),
                 6 => broadcasts.skip_payloads_before(now),
                 7 => broadcasts.fetch_skipped_payloads(),
                 8 => {
@@ -122,6 +135,9 @@ impl Cluster {
                 _ => broadcasts.subscribe_all(),
             }
         });
+        if matches!(kind, 3..=5) {
+            contracts::check_subscription(self.members[at].node(), before, topic, kind != 5);
+        }
         if matches!(kind, 3..=6) {
             self.tell(at, |oracle, scene, _| oracle.messages.handle_selection(scene, kind == 6));
         }
@@ -132,13 +148,20 @@ impl Cluster {
         let kind = input.below(12);
         let port = input.below(2) as u8;
         if kind >= 7 {
-            self.tell(at, |oracle, _, _| oracle.directs.handle_restriction(at));
-            return self.members[at].subject.run(|node| match kind {
-                7 => node.set_inbox_room(port, input.below(4)),
-                8 => node.close_port(port),
-                9 => node.defer_acknowledgements(port),
-                10 => node.piggyback_acknowledgements(port),
-                _ => node.acknowledge_saved(now, input.below(8)),
+            let change = match kind {
+                7 => PortChange::Room(input.below(4)),
+                8 => PortChange::Close,
+                9 => PortChange::Defer,
+                10 => PortChange::Piggyback,
+                _ => PortChange::Saved(input.below(8)),
+            };
+            self.tell(at, |oracle, _, _| oracle.directs.handle_port_change(at, port, change));
+            return self.members[at].subject.run(|node| match change {
+                PortChange::Room(room) => node.set_inbox_room(port, room),
+                PortChange::Close => node.close_port(port),
+                PortChange::Defer => node.defer_acknowledgements(port),
+                PortChange::Piggyback => node.piggyback_acknowledgements(port),
+                PortChange::Saved(count) => node.acknowledge_saved(now, count),
             });
         }
 
@@ -152,11 +175,12 @@ impl Cluster {
                 0 => node.send_bytes_to(now, to, port, Bytes::copy_from_slice(&bytes)),
                 _ => node.send_to(now, to, port, &bytes),
             });
+            self.tell(at, |oracle, scene, _| oracle.directs.check_call(scene, to, len, sent, &oracle.conditions));
             if let Ok(id) = sent {
                 if to == self.members[at].node().identity().id {
                     self.members[at].subject.record_own_direct();
                 }
-                self.tell(at, |oracle, _, members| oracle.directs.handle_send(at, id, port, payload, members));
+                self.tell(at, |oracle, scene, members| oracle.directs.handle_send(scene, id, port, payload, members));
             }
         }
     }

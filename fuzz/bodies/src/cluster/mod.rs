@@ -24,6 +24,7 @@ mod setup;
 mod soak;
 mod store;
 mod trace;
+mod views;
 
 use std::collections::BTreeSet;
 

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use gossip_core::internal::wire::section_sizes;
 use gossip_core::{Identity, Instant, Lane};
 
 use super::Reached;
@@ -14,7 +15,7 @@ use super::oracle::{JOIN_MARGIN, Oracle, Scene};
 use super::replay::Recorder;
 use super::security::{Credentials, Security};
 use super::setup::{Adversary, MAX_MEMBERS, Setup};
-use super::trace::trace;
+use super::trace::{SHOWS_PACKETS, trace};
 use crate::input::Input;
 use crate::network::START;
 
@@ -54,6 +55,7 @@ pub(super) struct Cluster {
     pub(super) oracle: Option<Box<Oracle>>,
     pub(super) recorder: Recorder,
     pub(super) ending: Ending,
+    pub(super) variant: u8,
     /// Number of payloads so far.
     pub(super) payloads: u32,
     /// Number of cluster keys that the admin has used.
@@ -66,7 +68,7 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn new(setup: Setup) -> Self {
-        let Setup { security, adversary, soaks, is_cold, checks_recovery, ending, members } = setup;
+        let Setup { security, adversary, soaks, is_cold, checks_recovery, ending, variant, members } = setup;
         trace!(START, "{security:?}, {adversary:?}, cold: {is_cold}, {ending:?}");
         let mut cluster = Self {
             now: START,
@@ -79,6 +81,7 @@ impl Cluster {
             oracle: (adversary == Adversary::Network).then(Box::default),
             recorder: Recorder::default(),
             ending,
+            variant,
             payloads: 0,
             issued_keys: 1,
             must_recover: checks_recovery,
@@ -145,6 +148,7 @@ impl Cluster {
         self.members.iter().for_each(|member| member.subject.check_limits());
         if let Some(oracle) = &mut self.oracle {
             oracle.check_step(self.now, &self.members);
+            self.members[0].check_views(self.now);
         }
     }
 
@@ -227,6 +231,9 @@ impl Cluster {
         *fuel -= 1;
         let now = *now;
         let send = |addr, lane, bytes: &[u8]| {
+            if *SHOWS_PACKETS {
+                trace!(now, "    m{from} to {addr}, {lane:?}: {:?}", Vec::from_iter(section_sizes(bytes)));
+            }
             let Some(route) = faults.route(now, from, addr, lane, bytes.len()).filter(|it| it.to < size) else {
                 return;
             };

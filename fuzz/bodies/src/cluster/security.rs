@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use gossip_core::access::{Admin, Change, Grant, Invite, View};
 use gossip_core::{Config, Identity, Instant, KeyPair, Keyring, Node, NodeId, Roster};
@@ -16,6 +17,8 @@ use crate::network::{self, START};
 
 /// The signatures of a change cost as much as this many turns.
 const CHANGE_FUEL: isize = 100;
+/// The time between the changes of two members' keyrings.
+const ROTATION_PAUSE: Duration = Duration::from_millis(700);
 
 /// The invite that bootstraps the cluster, and two that were issued under its first access list.
 static INVITES: LazyLock<[Invite; 3]> = LazyLock::new(|| {
@@ -52,6 +55,8 @@ pub(super) struct Credentials {
     /// The numbers of the keyring's keys, where `None` stands for plaintext.
     keyring: Vec<Option<usize>>,
     key_pair: Option<KeyPair>,
+    /// The members file, if an operator has replaced the initial one.
+    roster: Option<Roster>,
     invite: Option<Invite>,
     /// The stored access state, or `None` if the member has no storage.
     saved: Option<Vec<u8>>,
@@ -65,6 +70,7 @@ impl Credentials {
         Self {
             keyring: Vec::from_iter(has_keyring.then_some(Some(0))),
             key_pair: has_key_pair.then(|| forge::key_pair(at)),
+            roster: None,
             invite: has_invite.then(|| INVITES[at.min(2)].clone()),
             saved: (at < 3).then(Vec::new),
         }
@@ -80,7 +86,8 @@ impl Credentials {
             node.set_access(now, invite, self.saved.as_deref()).expect("a valid invite and state");
         }
         if let Some(key_pair) = &self.key_pair {
-            node.set_key_pair(now, key_pair.clone(), roster("")).expect("its own key pair");
+            let roster = self.roster.clone().unwrap_or_else(|| roster(""));
+            node.set_key_pair(now, key_pair.clone(), roster).expect("its own key pair");
         }
     }
 
@@ -188,24 +195,57 @@ impl Cluster {
             Security::None => unreachable!("everybody has access to a cluster in plaintext"),
             Security::Keyring => self.set_keyrings(0..last, &[Some(1)]),
             Security::KeyPairs => {
+                let roster = self.roster_without(last);
                 for member in &mut self.members[..last] {
-                    member.subject.run(|node| node.set_roster(self.now, roster(&format!("deny {id}"))));
+                    member.subject.run(|node| node.set_roster(self.now, roster.clone()));
+                    member.credentials.roster = Some(roster.clone());
                     member.due = Some(self.now);
                 }
             }
             Security::Access | Security::AccessAndKeyPairs => {
-                let view = self.view(0).expect("the first member has the access list");
-                let number = self.grant(0, &view, Change::Expel { member: id, all: false }).expect("a valid change");
-                self.settle(0);
-                self.eventually(SETTLE_TIME, |cluster| {
-                    for (at, member) in cluster.members[..last].iter().enumerate() {
-                        let status = member.node().access_status();
-                        require!(status.as_ref().and_then(|it| it.number) == Some(number), "m{at} has {status:?}");
-                    }
-                    Ok(())
-                });
+                self.change_access_list(last, Change::Expel { member: id, all: false });
             }
         }
+    }
+
+    /// Returns one of the members files that accept all members but the last.
+    fn roster_without(&self, last: usize) -> Roster {
+        let id = |at: usize| self.members[at].node().identity().id;
+        let others: String = (0..last).map(|at| format!("allow {}\n", id(at))).collect();
+        match self.variant % 4 {
+            0 => roster(&format!("deny {}", id(last))),
+            1 => roster(&format!("{others}deny {}", forge::id(forge::ADMITS))),
+            2 => roster(&format!("allow {0}\ndeny {0}", id(last))),
+            _ => Roster::parse(&others).expect("a valid roster"),
+        }
+    }
+
+    /// Replaces the cluster key as the manual describes, which must not disturb any member.
+    pub(super) fn rotate_key(&mut self) {
+        let size = self.members.len();
+        if matches!(self.security, Security::Access | Security::AccessAndKeyPairs) {
+            return self.change_access_list(size, Change::Rotate);
+        }
+        for keyring in [&[Some(0), Some(1)][..], &[Some(1), Some(0)], &[Some(1)]] {
+            for at in 0..size {
+                self.set_keyrings(at..at + 1, keyring);
+                self.run(ROTATION_PAUSE);
+            }
+        }
+    }
+
+    /// Hands a change to the first member, and waits until the first `count` members have made it.
+    fn change_access_list(&mut self, count: usize, change: Change) {
+        let view = self.view(0).expect("the first member has the access list");
+        let number = self.grant(0, &view, change).expect("a valid change");
+        self.settle(0);
+        self.eventually(SETTLE_TIME, |cluster| {
+            for (at, member) in cluster.members[..count].iter().enumerate() {
+                let status = member.node().access_status();
+                require!(status.as_ref().and_then(|it| it.number) == Some(number), "m{at} has {status:?}");
+            }
+            Ok(())
+        });
     }
 
     /// Returns a member's view as the admin receives it.

@@ -41,6 +41,8 @@ pub(super) struct Setup {
     pub(super) is_cold: bool,
     pub(super) checks_recovery: bool,
     pub(super) ending: Ending,
+    /// Chooses among the forms of the ending.
+    pub(super) variant: u8,
     pub(super) members: Vec<Options>,
 }
 
@@ -65,6 +67,9 @@ impl Setup {
         if adversary == Adversary::Network {
             config.kv.exact_aggregates = MAX_MEMBERS;
         }
+        let mut members: Vec<_> = (0..size).map(|at| Options::choose(at, config.clone(), input)).collect();
+        let [tuning, variant] = if input.escape() { input.array() } else { [0; 2] };
+        members.iter_mut().for_each(|member| tune(&mut member.config, tuning));
         Self {
             security,
             adversary,
@@ -72,7 +77,8 @@ impl Setup {
             is_cold: flags & 3 == 3,
             checks_recovery: adversary == Adversary::Network || flags >> 2 & 3 == 3,
             ending: Ending::ALL[usize::from(flags >> 4) % Ending::ALL.len()],
-            members: (0..size).map(|at| Options::choose(at, config.clone(), input)).collect(),
+            variant,
+            members,
         }
     }
 }
@@ -104,6 +110,38 @@ fn shared_config(input: &mut Input<'_>) -> Config {
     config.kv.tombstone_ttl = Duration::from_secs(60);
     config.kv.exact_aggregates = 1;
     config
+}
+
+/// Changes the settings that [`shared_config`] leaves the same for all inputs.
+fn tune(config: &mut Config, flags: u8) {
+    let has = |bit: u8| flags >> bit & 1 == 1;
+    if has(0) {
+        // A member that loses events or rejects keys is exempt from many rules.
+        config.max_events = 1024;
+        config.kv.max_entries = 2048;
+    }
+    if has(1) {
+        config.membership.max_metadata = 100;
+        config.broadcast.max_topics = 1;
+        config.direct.max_payload = 1000;
+        config.direct.max_pending_per_peer = 2;
+    }
+    if has(2) {
+        config.membership.fanout = 1;
+        config.broadcast.fanout = 1;
+        config.broadcast.near_neighbours = 1;
+        config.kv.fanout = 1;
+    }
+    if has(3) {
+        config.broadcast.history = Duration::from_secs(10);
+    }
+    if has(4) {
+        config.broadcast.topics = vec!["a".to_owned()];
+    }
+    if has(5) {
+        config.kv.push_interval = Duration::from_millis(200);
+        config.broadcast.ordered_wait = Duration::from_secs(1);
+    }
 }
 
 impl Options {

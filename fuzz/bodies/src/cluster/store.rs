@@ -9,7 +9,7 @@ use gossip_core::kv::{Expect, KvError, KvMut, Quorum, Scope, Version, WriteOptio
 
 use super::messages::burst;
 use super::network::Cluster;
-use super::oracle::{Attempt, Change, Write};
+use super::oracle::{Attempt, Change, Write, contracts};
 use super::payload::Payload;
 use super::trace::trace;
 use crate::input::Input;
@@ -144,9 +144,10 @@ impl Cluster {
             (4, _) => self.contribute(at, name, None),
             (5, _) => self.contribute(at, name, Some(Contribution::Text(input.text(8)))),
             (6, _) => self.contribute(at, name, Some(Contribution::Number(input.float()))),
-            (7, _) => member.subject.run(|node| {
-                node.kv_mut(now).merge_with(b"a", |_, values| values.concat().into_iter().take(64).collect());
-            }),
+            (7, _) => {
+                member.subject.run(|node| node.kv_mut(now).merge_with(contracts::MERGED_PREFIX, contracts::merge));
+                member.seen.has_merge_function = true;
+            }
             _ => member.subject.run(|node| _ = node.kv_mut(now).diff(other, Duration::from_secs(3))),
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use gossip_core::kv::Scope;
 use gossip_core::reserved::key::COMMITTEE;
-use gossip_core::{Identity, NodeId};
+use gossip_core::{BroadcastQueues, Identity, NodeId, Queues};
 
 use super::{State, Subject};
 use crate::limits;
@@ -35,7 +35,12 @@ impl Subject {
         assert!(broadcasts.history_bytes() <= config.broadcast.history_bytes);
         assert!(broadcasts.history_len() <= broadcasts.history_bytes());
         // `members()` also lists the members from before a restart, which have no row in the table.
-        assert!(self.node.queues().members.peak <= config.membership.max_members);
+        let Queues { members, updates, intents, broadcast, .. } = self.node.queues();
+        assert!(members.peak <= config.membership.max_members);
+        let BroadcastQueues { outbox, flights, announced, fetched, ordered_bytes, .. } = broadcast;
+        for queue in [updates, intents, broadcast.intents, outbox, flights, announced, fetched, ordered_bytes] {
+            assert!(queue.peak <= queue.limit, "a queue has exceeded its limit: {:?}", self.node.queues());
+        }
         assert!(self.node.directs().pending() <= config.direct.max_pending + self.own_directs);
     }
 

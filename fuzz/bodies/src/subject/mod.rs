@@ -17,8 +17,9 @@ use crate::limits;
 
 /// Maximum number of packets that may be due at one moment.
 const MAX_BURST: usize = 20_000;
-/// Maximum number of turns at one moment. Relays come last in a turn, and may create work for the next one.
-const MAX_TURNS: usize = 3;
+/// Maximum number of turns at one moment. Relays come last in a turn, and may create work for the next one: a stalled
+/// stream leads to a detour, to retransmissions and to their fragments. A busy timer never ends, so it exceeds any limit.
+const MAX_TURNS: usize = 6;
 /// Number of bytes at the start of a packet that include its checksum, which stands for the rest.
 const HASHED_LEN: usize = 5;
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gossip_core::kv::{KvError, Scope, Version, WriteOptions};
+use gossip_core::kv::{Diff, KvError, Scope, Version, WriteOptions};
 use gossip_core::{Instant, Node, NodeId};
 
 use super::attempt::{Attempt, Write};
@@ -163,6 +163,18 @@ impl Keys {
             || self.logs.len() >= config.kv.max_entries / 4
             || self.bytes >= config.kv.max_value
             || self.runs >= config.kv.max_writers / 2
+    }
+
+    /// Checks that a comparison lists each key once, in order, and only with versions that were written to that key.
+    pub(super) fn check_diff(&self, at: usize, diff: &Diff) {
+        let differences = &diff.differences;
+        let is_sorted = differences.is_sorted_by(|a, b| (a.scope, &a.key) < (b.scope, &b.key));
+        assert!(is_sorted, "m{at} lists differences out of order: {diff:?}");
+        for difference in differences.iter().filter(|it| it.scope == Scope::Shared) {
+            let places = difference.here.iter().chain(&difference.there).filter_map(|version| self.places.get(version));
+            let is_right = places.into_iter().all(|((_, key), _)| *key == difference.key);
+            assert!(is_right, "m{at} lists versions of another key in {difference:?}");
+        }
     }
 
     pub(super) fn check_capacity(&self, Scene { at, node, .. }: Scene<'_>) {

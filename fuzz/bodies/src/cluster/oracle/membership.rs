@@ -53,6 +53,10 @@ impl Membership {
             Event::Members(changes) => changes.iter().for_each(|change| self.handle_change(at, change, conditions)),
             Event::Left => assert!(self.is_leaving(at), "m{at} stops although it was not told to leave"),
             Event::Partition { .. } => assert!(!conditions.is_calm(), "m{at} reports a partition without a fault"),
+            Event::ClockSkew { .. } => assert!(conditions.has_skew, "m{at} falsely reports {event:?}"),
+            Event::Healed { .. } | Event::Namesake { .. } | Event::NarrowPath { .. } | Event::ForeignKey { .. } => {
+                assert!(!conditions.is_calm() || conditions.is_cold, "m{at} falsely reports {event:?}");
+            }
             _ => (),
         }
     }

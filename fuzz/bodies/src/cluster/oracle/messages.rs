@@ -15,6 +15,8 @@ use crate::cluster::setup::MAX_MEMBERS;
 pub(in crate::cluster) const JOIN_MARGIN: Duration = Duration::from_millis(1200);
 /// A member that skips old payloads still gets those of this age. The margin of a second must also cover inexact ages.
 const MAX_UNSKIPPED_AGE: Duration = Duration::from_millis(500);
+/// Each hop rounds the age of a message.
+const MAX_AGE_ERROR: Duration = Duration::from_secs(1);
 /// A payload up to this length fits into the smallest datagram.
 const MAX_SMALL_LEN: usize = 100;
 /// While fewer messages and bytes than this have been published, no member has had to evict any.
@@ -41,6 +43,10 @@ struct Published {
     publisher: Option<usize>,
     /// The members that must deliver the message or report its loss.
     audience: MemberSet,
+    /// The members that had not joined, or only just, when it was published.
+    newcomers: MemberSet,
+    /// Whether its publisher has a memory budget, and so keeps only a few messages.
+    has_small_history: bool,
     /// The members that have not been subscribed to its topic since.
     outsiders: MemberSet,
     /// The members that have delivered it, in any run.
@@ -91,8 +97,12 @@ impl Messages {
         assert_eq!(origin(id), node.identity(), "a message has the id of another publisher");
         let mut audience = MemberSet::default();
         let mut outsiders = MemberSet::default();
+        let mut newcomers = MemberSet::default();
         for (to, (member, receiver)) in members.iter().zip(&self.receivers).enumerate().filter(|(to, _)| *to != at) {
             let has_joined = receiver.joined_at.is_some_and(|joined| joined + JOIN_MARGIN <= now);
+            if !has_joined {
+                newcomers.insert(to);
+            }
             if !subscribes(member.node(), publication.topic) {
                 outsiders.insert(to);
             } else if has_joined {
@@ -116,6 +126,8 @@ impl Messages {
             time: now,
             publisher: Some(at),
             audience,
+            newcomers,
+            has_small_history: node.config().memory.is_some(),
             outsiders,
             receivers: MemberSet::default(),
             successor: None,
@@ -147,11 +159,20 @@ impl Messages {
         self.receivers[at].delivered.contains(&id)
     }
 
-    pub(super) fn handle_restart(&mut self, at: usize) {
-        self.receivers[at] = Receiver::default();
-        for message in self.log.values_mut() {
-            message.audience.remove(at);
+    /// `has_record` is whether the new run knows which messages the former one has delivered.
+    pub(super) fn handle_restart(&mut self, at: usize, has_record: bool) {
+        let former = std::mem::take(&mut self.receivers[at]);
+        for (id, message) in &mut self.log {
+            // A message counts as received while it waits for its payload or for its predecessors.
+            let Publication { payload, is_ordered, .. } = message.publication;
+            let may_have_waited = is_ordered || payload.len > MAX_SMALL_LEN || self.selective.contains(at);
+            if !has_record || may_have_waited || former.delivered.contains(id) || former.has_reported(*id) {
+                message.audience.remove(at);
+            }
             message.outsiders.remove(at);
+            if !has_record {
+                message.newcomers.insert(at);
+            }
             message.publisher.take_if(|publisher| *publisher == at);
         }
     }
@@ -207,6 +228,9 @@ impl Messages {
 
         let has_expired = publication.expires.is_some_and(|ttl| conditions.last_expiry(*time + ttl) < now);
         assert!(!has_expired, "m{at} delivers {id:?} after its TTL");
+        if let Some(age) = node.broadcasts().age(id) {
+            assert!(age <= now.since(*time) + MAX_AGE_ERROR, "m{at} overstates the age of {id:?} as {age:?}");
+        }
         let is_replaced = successor.is_some_and(|successor| {
             self.has_delivered(at, successor)
                 && node.broadcasts().age(successor).is_some()
@@ -245,6 +269,14 @@ impl Messages {
             && conditions.fault_time(now) < node.config().broadcast.history / 2
     }
 
+    /// Whether a member cannot tell that a lost message was published after it joined: the publisher began before that,
+    /// and the member has received none of its earlier messages.
+    fn may_precede_join(&self, at: usize, id: MessageId) -> bool {
+        let earlier = MessageId { sequence: 0, ..id }..id;
+        self.log.range(earlier.clone()).any(|(_, message)| message.newcomers.contains(at))
+            && self.receivers[at].delivered.range(earlier).next().is_none()
+    }
+
     pub(super) fn check_settled(&self, running: &[Scene<'_>], conditions: &Conditions) -> Progress {
         for &scene in running.iter().filter(|scene| !conditions.lagged.contains(scene.at)) {
             let at = scene.at;
@@ -259,8 +291,9 @@ impl Messages {
                 }
                 let is_known = message.publisher.is_some() || running.iter().any(|it| self.has_delivered(it.at, *id));
                 let is_reported = receiver.has_reported(*id);
-                require!(is_reported || !is_known, "m{at} neither delivers {id:?} nor reports a gap: {message:?}");
-                let is_recoverable = !may_lose && !message.publication.is_ordered;
+                let may_be_silent = !is_known || self.may_precede_join(at, *id);
+                require!(is_reported || may_be_silent, "m{at} neither delivers {id:?} nor reports a gap: {message:?}");
+                let is_recoverable = !may_lose && !message.has_small_history && !message.publication.is_ordered;
                 require!(!is_recoverable, "m{at} has lost {id:?}, although its publisher has it: {message:?}");
             }
         }

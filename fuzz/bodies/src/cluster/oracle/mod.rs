@@ -6,10 +6,13 @@
 mod aggregates;
 mod attempt;
 mod conditions;
+pub(super) mod contracts;
 mod directs;
 mod keys;
+mod limits;
 mod membership;
 mod messages;
+mod profiles;
 mod reading;
 mod replication;
 mod watch;
@@ -20,10 +23,13 @@ use self::aggregates::Aggregates;
 pub(super) use self::attempt::{Attempt, Write};
 pub(super) use self::conditions::{Conditions, MemberSet, Network};
 use self::directs::Directs;
+pub(super) use self::directs::PortChange;
 use self::keys::Keys;
+use self::limits::Limits;
 use self::membership::Membership;
 use self::messages::Messages;
 pub(super) use self::messages::{JOIN_MARGIN, Publication};
+use self::profiles::Profiles;
 pub(super) use self::reading::Change;
 use self::replication::Replication;
 use self::watch::Watches;
@@ -61,18 +67,24 @@ pub(super) struct Oracle {
     pub(super) replication: Replication,
     pub(super) aggregates: Aggregates,
     watches: Watches,
+    profiles: Profiles,
+    limits: Limits,
 }
 
 impl Oracle {
     /// Records that a member's process is about to be replaced. `keeps_data` is whether its disk is up to date.
     pub(super) fn handle_restart(&mut self, at: usize, keeps_data: bool, members: &[Member]) {
+        let options = &members[at].options;
+        let has_journal = options.is_managed && options.budget.is_none() && options.config.broadcast.topics.is_empty();
+        self.messages.handle_restart(at, keeps_data && has_journal && self.conditions.is_prompt(at));
         self.conditions.handle_restart(at, keeps_data);
         self.membership.handle_restart(at, members[at].node());
-        self.messages.handle_restart(at);
         self.directs.handle_restart(at);
         self.keys.handle_restart(at, keeps_data, members);
         self.replication.handle_restart(at);
         self.watches.handle_restart(at);
+        self.profiles.handle_restart(at);
+        self.limits.handle_restart(at);
     }
 
     pub(super) fn handle_event(&mut self, scene: Scene<'_>, event: &Event<u64>) {
@@ -82,12 +94,18 @@ impl Oracle {
         self.directs.handle_event(scene, event, &self.conditions);
         self.replication.handle_event(scene, event);
         self.watches.handle_event(scene.at, event);
+        self.profiles.handle_event(scene.at, event);
+        if let Event::Compared(diff) = event {
+            self.keys.check_diff(scene.at, diff);
+        }
     }
 
     /// Checks a member that has just handled a packet, a deadline or a call.
     pub(super) fn check_turn(&mut self, now: Instant, at: usize, members: &[Member]) {
         let scene = Scene { now, at, node: members[at].node() };
         self.conditions.handle_turn(scene);
+        self.profiles.check_turn(scene);
+        self.limits.check_turn(scene, &members[at]);
         self.watches.refresh(scene, &self.keys, &self.conditions);
         self.replication.check_turn(scene, members, &self.keys, &self.conditions);
     }
@@ -99,8 +117,15 @@ impl Oracle {
             self.membership.check_table(scene, members, &self.conditions);
             self.watches.check_store(scene, &self.keys, &self.conditions);
             self.keys.check_capacity(scene);
+            self.profiles.check_view(scene);
             replication::check_stability(scene, members, &self.keys, &self.conditions);
         }
+    }
+
+    /// Checks the rules that are too slow for each step.
+    pub(super) fn check_reads(scene: Scene<'_>, members: &[Member]) {
+        contracts::check_merged(&scene.node.kv(), members[scene.at].seen.has_merge_function);
+        contracts::check_listings(&scene.node.kv(), scene.node.identity().id);
     }
 
     /// Checks the outcome that a cluster must eventually reach without faults.

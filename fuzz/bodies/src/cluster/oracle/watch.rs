@@ -48,7 +48,7 @@ fn is_reserved(scope: Scope, key: &[u8]) -> bool {
     is_internal(scope == Scope::Shared, key) || key.starts_with(AGGREGATES.as_bytes())
 }
 
-fn application_keys<'a>(kv: &Kv<'a>) -> impl Iterator<Item = StoredKey<'a>> + use<'a> {
+pub(super) fn application_keys<'a>(kv: &Kv<'a>) -> impl Iterator<Item = StoredKey<'a>> + use<'a> {
     kv.keys(None, b"").filter(|stored| !is_reserved(stored.scope(), stored.key()))
 }
 

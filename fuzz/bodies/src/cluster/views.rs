@@ -1,0 +1,57 @@
+//! An application's incremental views of parts of the store, which must always describe it.
+
+use std::collections::BTreeMap;
+
+use gossip_core::kv::{Scope, StoredKey};
+use gossip_core::watch::{KeyUpdate, KeyView, MemberStateView};
+use gossip_core::{Bytes, Event, Node};
+
+const PREFIX: &[u8] = b"a";
+
+/// The views share buffers with the node, so they count as its memory.
+pub(super) struct Views {
+    states: MemberStateView<u64>,
+    shared: KeyView,
+    /// The shared values under the prefix, according to the updates of `shared`.
+    values: BTreeMap<Vec<u8>, Bytes>,
+}
+
+fn content<'a>(stored: StoredKey<'a>) -> (&'a [u8], &'a [u8]) {
+    (stored.key(), stored.entry().map_or(&[], |entry| entry.value))
+}
+
+impl Views {
+    pub(super) fn new() -> Self {
+        let shared = KeyView::new(Some(Scope::Shared), PREFIX);
+        Self { states: MemberStateView::new(PREFIX), shared, values: BTreeMap::new() }
+    }
+
+    pub(super) fn handle_event(&mut self, event: &Event<u64>) {
+        self.states.handle_event(event);
+        self.shared.handle_event(event);
+    }
+
+    /// The member must have read all its events.
+    pub(super) fn check(&mut self, node: &Node<u64>) {
+        let kv = node.kv();
+        for update in self.shared.refresh(&kv) {
+            match update {
+                KeyUpdate::Set(entry) => self.values.insert(entry.key, entry.value),
+                KeyUpdate::Deleted { key, .. } => self.values.remove(&key),
+            };
+        }
+        let viewed = self.values.iter().map(|(key, value)| (&key[..], &value[..]));
+        let is_same = viewed.eq(kv.keys(Some(Scope::Shared), PREFIX).map(content));
+        assert!(is_same, "a view of the shared keys differs from the store: {:?}", self.values.keys());
+
+        self.states.refresh(node);
+        for state in self.states.states() {
+            let is_live = node.members().get(state.member.id).is_some_and(|row| row.status.is_live());
+            let viewed = state.keys.iter().map(|entry| (&entry.key[..], &entry.value[..]));
+            let is_same = viewed.eq(kv.keys(Some(Scope::Own(state.member.id)), PREFIX).map(content));
+            // The view keeps describing the previous run until the metadata of a new one has arrived.
+            let may_lag = node.members().awaits_metadata(state.member.id);
+            assert!(is_live && (is_same || may_lag), "a view of a member differs from the store: {state:?}");
+        }
+    }
+}
