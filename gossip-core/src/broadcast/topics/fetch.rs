@@ -7,6 +7,7 @@ use gossip_collections::SmallVec;
 use gossip_collections::map::BTreeMap;
 
 use crate::broadcast::accept::{LastHop, MessageKind};
+use crate::broadcast::log::Retention;
 use crate::broadcast::log::gaps::report_gap;
 use crate::broadcast::message::{HistoryIndex, StoredMessage};
 use crate::broadcast::overlay::slots::LinkSlot;
@@ -221,6 +222,8 @@ impl<P: Peer> Broadcast<P> {
         }
         self.push_again(cx, index);
         self.deliver_if_wanted(cx, index, MessageKind::Ordinary);
+        // The content has enlarged the history. Evict only now, because this message may be the oldest.
+        self.log.forget_old(cx.now, &Retention::new(cx));
         true
     }
 
