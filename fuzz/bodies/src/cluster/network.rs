@@ -28,6 +28,9 @@ const JOIN_TIME: Duration = Duration::from_millis(400);
 const MAX_JOIN_TIME: Duration = Duration::from_secs(30);
 /// Extra fuel that is lent for that time, because members with a rate limit take many turns to join.
 const JOIN_FUEL: isize = 100 * FUEL;
+/// Honest members are stopped for at most this long in total. The time of a member's last ping wraps around, so after
+/// a stop of more than a year a crashed member can appear to have just sent one.
+const MAX_JUMPED: Duration = Duration::from_hours(360 * 24);
 
 /// A packet in flight.
 #[derive(Clone)]
@@ -163,7 +166,11 @@ impl Cluster {
         let unit = [1, 10, 600, 86_400][input.below(4)];
         self.disturb();
         match input.byte() {
-            count if count < 250 || self.is_honest() => self.now += Duration::from_secs(unit * (1 + u64::from(count))),
+            count if self.is_honest() => {
+                let remaining = MAX_JUMPED.saturating_sub(self.now.since(START));
+                self.now += Duration::from_secs(unit * (1 + u64::from(count))).min(remaining);
+            }
+            count @ ..250 => self.now += Duration::from_secs(unit * (1 + u64::from(count))),
             _ => {
                 self.now = self.now.max(Instant::from_micros(u64::MAX - input.number()));
                 self.must_recover = false;
