@@ -164,7 +164,12 @@ class DataTest(Case):
             return {it.sender: it.error or it.value for it in await b.query("inverse", number, timeout=PATIENCE)}
 
         async def are(expected: object) -> bool:
-            return await answers(4) == expected
+            try:
+                return await answers(4) == expected
+            except Error as error:
+                # A query that reaches a handler just as its program closes has failed.
+                self.assertIn("the handler was removed", str(error))
+                return False
 
         await eventually(lambda: are({"a": 0.25, "b": -4}))
         with self.assertRaisesRegex(Error, "failed on a: ZeroDivisionError") as failed:
