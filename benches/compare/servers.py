@@ -14,7 +14,7 @@ import nats
 import nats.errors
 import redis.asyncio
 from gossip_mesh import Error, Mesh
-from launcher import Process, agent_command, free_ports
+from launcher import Process, agent_command, free_ports, run
 from nats.aio.client import Client as NatsClient
 
 HOST = "127.0.0.1"
@@ -100,8 +100,13 @@ class Gossip(Cluster):
         return self.folder / f"{member}.sock"
 
     def command(self, member: int) -> list[str]:
+        # Agents encrypt by default. The benchmark has its own key, so that it leaves the user's alone.
+        keyring = self.folder / "keyring"
+        if not keyring.exists():
+            run(os.environ["GOSSIP_BIN"], "--json", "keygen", str(keyring))
         options = {
             "cluster": self.folder.name,
+            "keyring": keyring,
             "bind": f"{HOST}:{self.peer_ports[member]}",
             "http": f"{HOST}:{self.client_ports[member]}",
             "join": f"{HOST}:{self.peer_ports[0]}" if member else None,

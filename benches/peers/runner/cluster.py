@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable
 from pathlib import Path
 
-from launcher import START_TIMEOUT, Process
+from launcher import START_TIMEOUT, Process, run
 
 from .connections import AgentConnection, Connection, Event, SerfConnection, Streams
 from .network import CONTROL_HOST, HOST, Network
@@ -76,8 +76,11 @@ class Cluster:
         elif self.side is AGENT:
             socket = self._logs / f"{port}.sock"
             arguments = ["agent", f"--name={port}", f"--bind={bind}", f"--http={control}", f"--socket={socket}"]
-            # Like the other sides, the agent neither encrypts nor writes to a disk.
-            arguments += ["--insecure", "--in-memory"]
+            # The agent encrypts and has a data directory, as by default. `--insecure` only omits the HTTP token.
+            keyring = self._logs / "keyring"
+            if not keyring.exists():
+                run(self.side.program, "--json", "keygen", str(keyring))
+            arguments += [f"--keyring={keyring}", f"--data-dir={self._logs / f'{port}.gossip'}", "--insecure"]
         else:
             arguments = [control, str(len(self.ports)), bind, *contacts]
         process = Process([self.side.program, *arguments], log=self._logs / str(port), variables=self.side.variables)
