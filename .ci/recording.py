@@ -11,7 +11,7 @@ from typing import Any
 from launcher import run
 
 FIXTURES = Path(__file__).resolve().parents[1] / "gossip-cli/tests/upgrade"
-ARCHIVED = ["data", "state", "keyring", "a.id", "b.id", "members", "invite", "access", "peer"]
+ARCHIVED = ["data", "state", "keyring", "a.id", "b.id", "members", "invite", "access", "peer", "a.gossip", "home"]
 
 
 def century_ahead() -> dict[str, str]:

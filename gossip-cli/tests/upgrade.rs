@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::sized;
-use crate::support::{Agent, Site};
+use crate::support::{Agent, Site, gossip};
 use serde_json::{Value, json};
 
 /// Returns the file of this name from each release that has it, oldest first.
@@ -163,6 +163,19 @@ fn a_released_keyring_and_key_pairs_seal_a_cluster_of_the_members_in_a_released_
     }
 }
 
+#[test]
+fn a_released_folder_that_lists_its_keys_refuses_another_one() {
+    let lists_keys = |site: &Site| fs::read(site.path("data/encrypted")).is_ok_and(|ids| !ids.is_empty());
+    let sites: Vec<_> = unpacked("committee-stopped").map(|(site, _)| site).filter(lists_keys).collect();
+    assert!(!sites.is_empty());
+    for site in sites {
+        let [other, identity, data] = ["other", "a.id", "data"].map(|file| site.arg(file));
+        gossip(&["keygen", &other]).ok();
+        let options = ["--keyring", &other, "--identity", &identity, "--data-dir", &data];
+        site.agent_that_fails("a", &options).refused(2, &["shares no key"]);
+    }
+}
+
 /// Returns the tasks of a list in the order of their ids, without the fields that change with time.
 fn lasting(list: &Value) -> Value {
     let mut tasks = list["tasks"].as_array().expect("a list of tasks").clone();
@@ -248,6 +261,26 @@ fn a_released_idempotency_key_starts_no_second_task() {
             let submit = ["submit", "--can", "pay", "--text", "", "--once", "--wait", "--idempotency-key", key];
             agent.run(&[&submit, needs].concat()).refused(1, &["same idempotency key", before[key].as_str().unwrap()]);
         }
+    }
+}
+
+#[test]
+fn a_released_folder_keeps_the_results_that_moved_to_disk() {
+    for (site, before) in unpacked("results-killed").chain(unpacked("results-stopped")) {
+        stop(start(&site));
+        let agent = start(&site);
+        for (task, letter) in before.as_object().unwrap() {
+            let result = agent.run(&["task", "result", "--wait", task]).ok().stdout;
+            assert!(result == letter.as_str().unwrap().repeat(60_000), "{task}");
+        }
+    }
+}
+
+#[test]
+fn a_released_seat_that_met_a_second_committee_stays_halted() {
+    for (site, _) in unpacked("rivals-killed").chain(unpacked("rivals-stopped")) {
+        stop(start(&site));
+        start(&site).run(&["lock", "l", "--", "true"]).refused(1, &["second committee"]);
     }
 }
 

@@ -18,11 +18,12 @@ const CLUSTER_ID: u64 = 0x0123_4567_89ab_cdef;
 const DAY: Duration = Duration::from_secs(86_400);
 const DOWNTIME_MS: u64 = 6 * 3_600_000;
 /// The Unix time at which each file was written. Files from 0.1.4 do not record it, so no downtime is deducted.
-const WRITTEN_AT_MS: [(&str, u64); 4] = [
+const WRITTEN_AT_MS: [(&str, u64); 5] = [
     ("0.1.5.saved", 1_798_944_200_957),
     ("0.1.6.saved", 1_799_063_134_637),
     ("0.1.7.saved", 1_799_077_719_880),
     ("0.1.8.saved", 1_799_150_942_913),
+    ("0.2.0.saved", 1_799_429_689_959),
 ];
 
 fn folder() -> PathBuf {

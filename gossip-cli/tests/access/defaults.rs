@@ -8,6 +8,7 @@ use gossip_conformance::child::OPT_OUTS;
 use serde_json::Value;
 
 use crate::support::{Agent, Site, command};
+use crate::upgrade::unpacked;
 
 /// Returns the command of an agent with the real defaults, which runs in the site's folder and has its home there.
 fn agent_command(site: &Site, name: &str, more: &[&str]) -> Command {
@@ -212,4 +213,16 @@ fn config_check_names_the_choices_that_a_network_address_needs() {
 
     let _agent = start(&site, "a", &[]);
     assert_eq!(missing("192.0.2.1", &OPT_OUTS), OPT_OUTS);
+}
+
+#[test]
+fn a_released_default_agent_keeps_its_key_and_token_and_is_still_joining() {
+    for (site, before) in unpacked("defaults-killed").chain(unpacked("defaults-stopped")) {
+        let agent = start(&site, "a", &["--http", "127.0.0.1:0", "--join", "127.0.0.1:9"]);
+        assert_eq!(key_of(&agent).unwrap(), before["keyring"]["lines"][0]["key"]);
+        let token_file = site.path(agent.ask(&["info"])["http_token_file"].as_str().unwrap());
+        assert_eq!(fs::read_to_string(token_file).unwrap(), before["token"]);
+        assert_eq!(agent.run(&["get", "motd"]).ok().stdout, "hello\n");
+        assert_eq!(agent.run(&["get", "other"]).code, 9);
+    }
 }
