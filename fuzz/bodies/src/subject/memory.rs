@@ -33,6 +33,9 @@ const MAX_ANNOUNCED_PARTS: usize = 8192;
 /// The node's limit on parts that arrive before their manifest. It does not report them, so each long input counts.
 const MAX_EARLY_BYTES: usize = 128 << 10;
 const MIN_EARLY_PART_LEN: usize = 256;
+/// Memory for each byte that the node has relayed, and the limit of the queue in which those wait for the uplink.
+const RELAYED_BYTE: usize = 4;
+const MAX_RELAYED_BYTES: usize = 2 << 20;
 /// Memory for the first and last sequence numbers of each publisher.
 const PUBLISHER: usize = 384;
 /// Memory for each response that a rate limit may hold back, and the sum of the limits of the queues that the node does
@@ -76,6 +79,7 @@ struct Peaks {
     message_bytes: usize,
     announced_parts: usize,
     early_bytes: usize,
+    relayed_bytes: usize,
     publishers: usize,
     deferred_responses: usize,
     queued: usize,
@@ -161,6 +165,7 @@ impl Peaks {
         let stats = node.stats();
         raise(&mut self.publishers, node.known_publishers());
         self.announced_parts = (stats.bulk_parts as usize).min(MAX_ANNOUNCED_PARTS);
+        self.relayed_bytes = (stats.relay_forwarded_bytes as usize).min(MAX_RELAYED_BYTES);
         if node.config().max_bytes_per_second > 0 {
             self.deferred_responses = (stats.packets_received as usize).min(MAX_DEFERRED_RESPONSES);
         }
@@ -191,6 +196,7 @@ impl Peaks {
             + self.message_bytes * MESSAGE_BYTE
             + self.announced_parts * ANNOUNCED_PART
             + self.early_bytes
+            + self.relayed_bytes * RELAYED_BYTE
             + self.publishers * PUBLISHER
             + self.deferred_responses * DEFERRED_RESPONSE
             + self.queued * QUEUED
