@@ -20,16 +20,14 @@ impl<P: Peer> KvState<P> {
     pub(super) fn ask(&mut self, cx: &mut Cx<'_, P>, with: P, span: Span, reply: bool, expected: Option<Expected>) {
         let until = cx.now + self.timeout_with_backoff(cx, &with);
         self.pull.last = cx.now;
-        let (with_it, pages) = (with.clone(), self.pull.pages - 1);
-        let (after, expects_writes) = (span.after, reply || expected.is_some());
         self.pull.open = Some(OpenRequest {
-            with: with_it,
+            with: with.clone(),
             until,
             is_answered: false,
-            expects_writes,
+            expects_writes: reply || expected.is_some(),
             new_ranges: 0,
-            after,
-            pages,
+            after: span.after,
+            pages: self.pull.pages - 1,
             expected,
         });
         self.send_context(cx, with, span, reply);
