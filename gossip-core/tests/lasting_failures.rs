@@ -38,6 +38,17 @@ fn two_survivors_detect_all_crashes_within_20_seconds() {
 }
 
 #[test]
+fn a_crash_is_detected_however_old_the_last_ping_is() {
+    for days in [100, 500, 700, 1300] {
+        let mut cluster = settled(3);
+        cluster.crash(3);
+        cluster.now += Duration::from_hours(24 * days);
+
+        cluster.until(60, &format!("the crash is detected after {days} days"), lists_only_running);
+    }
+}
+
+#[test]
 fn sole_survivor_suspects_all_peers_then_declares_them_down() {
     for count in [3, 5, 12, crate::size(60, 100)] {
         let mut cluster = settled(count);

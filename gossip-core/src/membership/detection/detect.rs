@@ -179,7 +179,7 @@ impl<P: Peer> Membership<P> {
         let Some(check) = self.checks.get(cx.table, index) else { return false };
         let timeout = ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
         let ack_due = check.silent_since.min(check.opened_at) + timeout;
-        check.last_response.is_some_and(|at| at > ack_due) || cx.table.state(index).was_heard_after(ack_due)
+        check.last_response.is_some_and(|at| at > ack_due) || cx.table.state(index).was_heard_after(ack_due, cx.now)
     }
 
     /// Records a response from a member that this node is probing. Even a late response proves that the member can

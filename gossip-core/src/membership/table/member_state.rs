@@ -190,13 +190,12 @@ impl MemberState {
     }
 
     /// Whether the member sent a ping after `since`.
-    pub(in crate::membership) fn was_heard_after(&self, since: Instant) -> bool {
-        self.last_ping.is_after(CoarseInstant::at(since))
+    pub(in crate::membership) fn was_heard_after(&self, since: Instant, now: Instant) -> bool {
+        self.last_ping.is_between(since, now)
     }
 }
 
-/// A compact timestamp with a resolution of 16 ms that wraps around after two years. Comparisons are valid for times
-/// less than a year apart. Zero means never.
+/// A compact timestamp with a resolution of 16 ms that wraps around after two years. Zero means never.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct CoarseInstant(u32);
 
@@ -211,8 +210,11 @@ impl CoarseInstant {
         (self.0 > 0).then(|| Instant::from_micros(now.as_micros().saturating_sub(ago)))
     }
 
-    fn is_after(self, other: Self) -> bool {
-        self.0 > 0 && self.0.wrapping_sub(other.0) as i32 > 0
+    /// Whether the timestamp is after `start`, and not after `end`. Without the upper bound, an old timestamp would
+    /// seem to lie in the future for a year at a time.
+    fn is_between(self, start: Instant, end: Instant) -> bool {
+        let since_start = |time: Self| time.0.wrapping_sub(Self::at(start).0);
+        self.0 > 0 && start < end && (1..=since_start(Self::at(end))).contains(&since_start(self))
     }
 }
 
@@ -225,10 +227,10 @@ mod tests {
         let end = 1_u64 << (32 + 14);
         for base in [1 << 20, end - (1 << 20), end, 5 * end - 20_000] {
             let (at, later) = (Instant::from_micros(base), Instant::from_micros(base + 40_000));
-            assert!(CoarseInstant::at(later).is_after(CoarseInstant::at(at)), "{base}");
-            assert!(!CoarseInstant::at(at).is_after(CoarseInstant::at(later)), "{base}");
-            assert!(!CoarseInstant::at(at).is_after(CoarseInstant::at(at)), "{base}");
-            assert!(!CoarseInstant::default().is_after(CoarseInstant::at(at)), "{base}");
+            assert!(CoarseInstant::at(later).is_between(at, later), "{base}");
+            assert!(!CoarseInstant::at(at).is_between(later, at), "{base}");
+            assert!(!CoarseInstant::at(at).is_between(at, later), "{base}");
+            assert!(!CoarseInstant::default().is_between(at, later), "{base}");
         }
     }
 
