@@ -292,3 +292,19 @@ fn members_that_leave_do_not_count() {
     cluster.until(10, "all have left", |cluster| cluster.nodes[&1].members().live() == 1);
     assert_eq!([Quorum::Majority, Quorum::All].map(|quorum| check(&mut cluster, 1, quorum)), [Ok(0), Ok(0)]);
 }
+
+#[test]
+fn requests_for_acknowledgements_leave_room_for_a_large_value() {
+    let mut cluster = Cluster::joined(3, &Config { max_bytes_per_second: 5000, ..Config::lan() });
+    cluster.run(5);
+    let version = cluster.with(1, |node, now| {
+        let mut kv = node.kv_mut(now);
+        let version = kv.set(SHARED, "large", &[7; 20_000]).unwrap();
+        kv.await_acks(version, Quorum::All).unwrap();
+        version
+    });
+
+    // One copy for each member takes eight seconds at this rate.
+    let took = time_until_enough(&mut cluster, version);
+    assert!(took < 12_000, "{took} ms");
+}
