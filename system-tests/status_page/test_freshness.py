@@ -97,6 +97,11 @@ def test_a_changed_token_is_named_as_the_cause(cluster: Cluster, page: Page) -> 
     expect(page.locator("#verdict")).to_have_text("The agent rejects this browser's token")
     expect_state(page, "stale", "members", "tasks")
 
+    # The browser has now forgotten the token. A tab that becomes visible asks again, which must open no dialog.
+    with page.expect_response(re.compile("/v1/")) as repeated:
+        page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    assert repeated.value.status == 401
+
     answer_sign_in_dialog(page, token_file(agent).read_text().strip())
     page.get_by_role("button", name="Sign in").click()
     expect_state(page, "current")

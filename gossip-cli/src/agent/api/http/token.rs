@@ -21,11 +21,11 @@ const SHORTEST: usize = 16;
 
 /// Returns the challenges for a request whose token is rejected.
 ///
-/// A browser keeps a response with the `Basic` challenge from a script until the user has signed in. So a script whose
-/// token is outdated does not get that challenge, and the status page can report the cause.
+/// A browser keeps a response with the `Basic` challenge from a script until the user has signed in. So scripts do not
+/// get that challenge, and the status page can report the cause. This includes requests without a token, because a
+/// browser forgets its token after the first rejection.
 pub(super) fn challenges(request: &HeaderMap) -> &'static [&'static str] {
-    let is_signed_in_script = request.contains_key(AUTHORIZATION) && request.contains_key("x-requested-with");
-    if is_signed_in_script { &[BEARER] } else { &[BEARER, BASIC] }
+    if request.contains_key("x-requested-with") { &[BEARER] } else { &[BEARER, BASIC] }
 }
 
 /// A secret that clients must send with each request.
