@@ -232,6 +232,13 @@ impl Checks {
         checks.find_map(|check| Some((check, check.round_trip(now, number)?)))
     }
 
+    /// Removes a member from the observers of all suspects, because its row is about to be freed.
+    pub(in crate::membership) fn forget_observer(&mut self, index: MemberIndex) {
+        for accusations in self.open.iter_mut().filter_map(|check| check.accusations.as_mut()) {
+            accusations.ranked.retain(|observer| *observer != index);
+        }
+    }
+
     /// Drops the retained checks after a local stall, which makes their round-trip times meaningless.
     pub(super) fn forget_unanswered(&mut self) {
         self.unanswered.clear();

@@ -325,6 +325,7 @@ impl<P: Peer> Membership<P> {
         self.updates.remove(index);
         self.lazy.queue.remove(index);
         self.signing.forget(index);
+        self.checks.forget_observer(index);
         self.minority.written_off.remove(cx.table.row(index).member.id);
         self.minority.newcomers.remove(cx.table.row(index).member.id);
         cx.table.remove(index);
