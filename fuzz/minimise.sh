@@ -26,9 +26,7 @@ pack() {
 }
 
 minimise() {
-    local found=fuzz/found/$1 kept=fuzz/found/$1.kept counters=0 options
-    # A leak has no edge of its own. It shows in the inputs that repeat an edge many times.
-    [ "$1" != soak ] || counters=1
+    local found=fuzz/found/$1 kept=fuzz/found/$1.kept options
     rm -rf "$kept"
     mkdir -p "$found"
     # cargo-fuzz leaves its inputs among the findings.
@@ -37,7 +35,7 @@ minimise() {
     move_unnamed "$kept" "$found"
 
     choose_options "$1"
-    "$programs/$1" "${options[@]}" -set_cover_merge=1 -use_counters=$counters -artifact_prefix="$found." \
+    "$programs/$1" "${options[@]}" -set_cover_merge=1 -use_counters=0 -artifact_prefix="$found." \
         "$kept" "$found" > "$found.merge.log" 2>&1 ||
         fail 1 "the merge of $1 failed, and its corpus is unchanged: see $found.merge.log"
 

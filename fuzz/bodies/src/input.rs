@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use gossip_core::{Identity, NodeId};
 
 /// The byte for [`Input::escape`]. It is rare in other places of the corpora.
-const ESCAPE: u8 = 0xb0;
+pub(crate) const ESCAPE: u8 = 0xb0;
 
 /// The source of byte strings that differ in each round.
 static NOISE: LazyLock<Vec<u8>> = LazyLock::new(|| Noise::new(1).bytes((1 << 16) + 256));

@@ -2,6 +2,8 @@
 
 use gossip_core::{KeyPair, Keyring, NodeId, Roster};
 
+use crate::input::{ESCAPE, Input};
+
 /// The rules of a generated members file name this many ids.
 const IDS: u8 = 3;
 const MAX_RULES: usize = 6;
@@ -12,6 +14,9 @@ const MAX_RULES: usize = 6;
 /// If an error message contains a key, or if a members file accepts other members than its rules say.
 pub fn secrets(bytes: &[u8]) {
     check_roster(&bytes[..bytes.len().min(MAX_RULES)]);
+    if let [ESCAPE, choices @ ..] = bytes {
+        check_signatures(&mut Input::new(choices));
+    }
     let text = String::from_utf8_lossy(bytes);
     for line in [String::new(), Keyring::line(&[0xab; 32]), KeyPair::line(&[0xab; 32])] {
         let file = format!("{line}\n{text}");
@@ -23,6 +28,22 @@ pub fn secrets(bytes: &[u8]) {
         let shows = |error: &String| error.contains("abababab");
         assert!(!errors.iter().flatten().any(shows) || text.contains("abababab"), "{errors:?}");
     }
+}
+
+/// Checks that a certificate or a signature is valid only for the member, the label and the message that it is for.
+fn check_signatures(input: &mut Input<'_>) {
+    let secrets = [[1; 32], [2; 32]];
+    let pairs = secrets.each_ref().map(KeyPair::new);
+    let [made, tested] = [(); 2].map(|()| (input.below(2), input.text(2), input.text(2)));
+
+    let certificate = pairs[0].admit(&made.1, pairs[made.0].id());
+    let holder = KeyPair::parse(&format!("{}\n{certificate}", KeyPair::line(&secrets[tested.0]))).expect("a key pair");
+    assert_eq!(holder.admitted_by(), Some(pairs[0].id()));
+    assert_eq!(holder.is_admitted(&tested.1), Some((made.0, &made.1) == (tested.0, &tested.1)), "{made:?} {tested:?}");
+
+    let signature = pairs[made.0].sign_for(&made.1, made.2.as_bytes());
+    let is_valid = KeyPair::has_signed(pairs[tested.0].id(), &tested.1, tested.2.as_bytes(), &signature);
+    assert_eq!(is_valid, made == tested, "{made:?} {tested:?}");
 }
 
 /// Makes a rule from each byte, and compares the decisions of the members file with its documentation.

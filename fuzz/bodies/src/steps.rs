@@ -3,7 +3,7 @@
 use crate::input::Noise;
 
 /// The byte between two steps.
-const SEPARATOR: u8 = 0xfe;
+pub(crate) const SEPARATOR: u8 = 0xfe;
 /// Length of a new step. Most steps read fewer bytes, and ignore the rest.
 const NEW_STEP_LEN: usize = 16;
 
@@ -13,7 +13,7 @@ pub(crate) fn split(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 /// Mutates the first `len` bytes of `buffer` by adding, removing, copying or changing a step, and returns their new
 /// length. `mutate_bytes` is the fuzzer's own mutator, which takes a buffer, a length and a maximum length.
-pub fn mutate_steps(
+pub(crate) fn mutate_steps(
     buffer: &mut [u8],
     len: usize,
     seed: u32,

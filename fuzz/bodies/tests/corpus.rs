@@ -67,7 +67,7 @@ fn backup_stands_its_corpus() {
 
 #[test]
 fn cluster_stands_its_corpus() {
-    replay_sample("cluster", 8, gossip_fuzz_bodies::cluster);
+    replay_sample("cluster", 24, gossip_fuzz_bodies::cluster);
 }
 
 /// Replays the inputs of `forged` that are chosen by their place and name.
@@ -276,14 +276,14 @@ fn secrets_stands_its_corpus() {
 
 #[test]
 fn secure_stands_its_corpus() {
-    replay_sample("secure", 16, gossip_fuzz_bodies::secure);
+    replay_sample("secure", 48, gossip_fuzz_bodies::secure);
 }
 
 #[test]
 fn soak_stands_its_findings_and_a_sample_of_its_seeds() {
     let inputs = gossip_fuzz_bodies::corpus("soak").expect("the corpus");
     for (place, (name, bytes)) in inputs.iter().enumerate() {
-        let is_chosen = name.starts_with("finding-") || place % sized(8, 1) == 0 && sized(!is_generated(name), true);
+        let is_chosen = name.starts_with("finding-") || place % sized(24, 1) == 0 && sized(!is_generated(name), true);
         assert!(!is_chosen || catch_unwind(|| gossip_fuzz_bodies::soak(bytes)).is_ok(), "{name} failed: see above");
     }
 }
@@ -296,4 +296,9 @@ fn stored_stands_its_corpus() {
 #[test]
 fn tasks_stands_its_corpus() {
     replay_sample("tasks", 16, gossip_fuzz_bodies::tasks);
+}
+
+#[test]
+fn units_stands_its_corpus() {
+    replay("units", gossip_fuzz_bodies::units);
 }

@@ -238,6 +238,7 @@ impl Cluster {
         };
         let flight = Flight {
             from,
+            sender: packet.sender,
             source: self.faults.address(from),
             to,
             lane: Lane::Datagram,

@@ -35,6 +35,8 @@ pub(super) enum Ending {
     Leave,
     /// The last member loses its access, and the first one writes and publishes.
     Exclude,
+    /// A newcomer with an invite replaces the last member.
+    Admit,
 }
 
 /// The last write and message of a run, unless the node has rejected them.
@@ -48,7 +50,7 @@ struct News {
 impl Ending {
     pub(super) const ALL: [Self; 8] = {
         use Ending::*;
-        [Confirm, Crash, Leave, Exclude, Confirm, Confirm, Leave, Confirm]
+        [Confirm, Crash, Leave, Exclude, Confirm, Confirm, Leave, Admit]
     };
 }
 
@@ -64,6 +66,7 @@ impl Cluster {
             Ending::Crash if last > 0 => self.crash(last),
             Ending::Leave if last > 0 && !self.has_rate_limit() => self.leave(last),
             Ending::Exclude if last > 0 && self.can_exclude() => self.exclude(last),
+            Ending::Admit if last > 0 && self.can_admit() => return self.admit(last),
             _ => self.confirm(),
         }
         self.await_settled();
@@ -148,6 +151,11 @@ impl Cluster {
             Security::Keyring | Security::KeyPairs => true,
             Security::Access | Security::AccessAndKeyPairs => has_all_keys,
         }
+    }
+
+    /// An invite expires according to the wall clock.
+    fn can_admit(&self) -> bool {
+        self.security == Security::Access && self.can_exclude() && !self.oracle().conditions.has_skew
     }
 
     fn exclude(&mut self, at: usize) {

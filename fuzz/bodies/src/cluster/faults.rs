@@ -15,6 +15,12 @@ use crate::network::DELAY;
 pub(super) const SECOND_ADDRESS: u64 = MAX_MEMBERS as u64;
 /// The longest time that a datagram waits for a slow uplink.
 const MAX_QUEUE_TIME: Duration = Duration::from_millis(500);
+/// The numbers of some kinds of faults.
+pub(super) const HEAL: u8 = 0;
+pub(super) const ISOLATE: u8 = 1;
+pub(super) const DELAY_PACKETS: u8 = 7;
+pub(super) const PAUSE: u8 = 13;
+pub(super) const STOP_READING: u8 = 14;
 
 #[derive(Default)]
 pub(super) struct Faults([Link; MAX_MEMBERS]);
@@ -90,19 +96,19 @@ impl Link {
 
 impl Cluster {
     pub(super) fn fault(&mut self, at: usize, input: &mut Input<'_>) {
-        let kind = input.below(16);
+        let kind = input.below(16) as u8;
         self.report_fault(at, kind);
         let links = &mut self.faults.0;
         let member = &mut self.members[at];
         match kind {
-            0 => self.heal(),
-            1 => self.partition(1 << at),
+            HEAL => self.heal(),
+            ISOLATE => self.partition(1 << at),
             2 => self.partition(input.byte()),
             3 => links[at].cut ^= 1 << input.below(self.members.len()),
             4 => links[at].blocked_lane = Some(if input.flag() { Lane::Datagram } else { Lane::Stream }),
             5 => links[at].loss_period = Some(2 + input.below(8) as u32),
             6 => links[at].mtu = Some(500 + 4 * input.below(256)),
-            7 => links[at].delay = DELAY * 4 * u32::from(input.byte()),
+            DELAY_PACKETS => links[at].delay = DELAY * 4 * u32::from(input.byte()),
             8 => links[at].has_jitter ^= true,
             9 => links[at].time_per_byte = Duration::from_micros(1 << input.below(8)),
             10 => links[at].firewall = Some(0),
@@ -112,25 +118,25 @@ impl Cluster {
                 let addr = self.faults.address(at);
                 member.subject.run(|node| node.set_address(self.now, addr));
             }
-            13 if member.is_paused => self.resume(at),
-            13 => {
+            PAUSE if member.is_paused => self.resume(at),
+            PAUSE => {
                 member.is_paused = true;
                 member.paused_at = self.now;
             }
-            14 => member.reads_events ^= true,
+            STOP_READING => member.reads_events ^= true,
             _ => self.heal(),
         }
     }
 
-    fn report_fault(&mut self, at: usize, kind: usize) {
+    fn report_fault(&mut self, at: usize, kind: u8) {
         self.tell(at, |oracle, _, members| {
             let conditions = &mut oracle.conditions;
             let has_relay = members.len() >= 3 && !members.iter().any(|member| member.options.is_minimal);
             conditions.has_moved |= matches!(kind, 11 | 12);
             match kind {
-                0 | 15 => return,
+                HEAL | 15 => return,
                 3 if conditions.is_calm() && has_relay && !conditions.is_cold => conditions.network = Network::OneCut,
-                14 => {
+                STOP_READING => {
                     conditions.slow_readers.insert(at);
                     oracle.directs.handle_slow_reader(at);
                 }

@@ -44,6 +44,8 @@ pub(super) struct Seen {
     pub(super) delivered: Option<MessageId>,
     pub(super) written: Option<Version>,
     pub(super) has_last_message: bool,
+    /// The publisher of the latest gap, and the last sequence number in it.
+    pub(super) gap: Option<(Identity, u64)>,
     pub(super) has_left: bool,
     pub(super) has_merge_function: bool,
 }
@@ -146,6 +148,9 @@ impl Member {
             self.subject.tick(now, send);
             self.read_events(now, &mut observe);
         }
+        let held = self.subject.held();
+        assert!(self.options.budget.is_none_or(|budget| held <= budget as i64), "{held} bytes exceed the budget");
+
         // The lifecycle advances only once in each turn.
         let lifecycle = self.lifecycle.as_ref().and_then(Lifecycle::poll_timeout).map(|due| due.max(now + DELAY));
         self.due = self.node().poll_timeout().into_iter().chain(lifecycle).min();
@@ -169,6 +174,7 @@ impl Member {
                     seen.has_last_message |= message.topic() == LAST_TOPIC;
                     _ = (message.key(), message.payload_bytes());
                 }
+                Event::Gap { origin, last, .. } => seen.gap = Some((*origin, *last)),
                 Event::Left => seen.has_left = true,
                 Event::Access => _ = node.take_newly_expelled(),
                 _ => (),

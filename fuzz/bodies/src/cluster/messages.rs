@@ -66,7 +66,8 @@ impl Cluster {
     fn add_options(&self, at: usize, mut publication: Publication, input: &mut Input<'_>) -> Publication {
         let flags = input.byte();
         publication.key = publication.key.or((flags & 1 == 1).then(|| b"a".to_vec()));
-        publication.expires = publication.expires.or((flags & 2 == 2).then(|| Duration::from_secs(3)));
+        let ttl = if flags >> 4 == 1 { Duration::from_hours(24) } else { Duration::from_secs(3) };
+        publication.expires = publication.expires.or((flags & 2 == 2).then_some(ttl));
         publication.is_ordered |= flags & 12 != 0;
         publication.after = publication.after.or(self.members[at].seen.delivered.filter(|_| flags & 8 == 8));
         publication

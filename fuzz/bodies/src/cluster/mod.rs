@@ -5,6 +5,7 @@
 //! real packet with one change has all the others, so it reaches the handlers in every state that the nodes reach by
 //! themselves.
 
+mod admission;
 mod attacks;
 mod calls;
 mod endings;
@@ -23,6 +24,7 @@ mod security;
 mod setup;
 mod soak;
 mod store;
+mod stories;
 mod trace;
 mod views;
 
@@ -31,6 +33,7 @@ use std::collections::BTreeSet;
 use self::network::Cluster;
 use self::security::Security;
 use self::setup::{Adversary, Setup, Target};
+pub use self::stories::{mutate_cluster, mutate_soak};
 use self::trace::trace;
 use crate::input::Input;
 use crate::steps;
@@ -104,7 +107,7 @@ fn run(bytes: &[u8], target: &Target<'_>) -> Reached {
     cluster.finish()
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Wait,
     Publish,

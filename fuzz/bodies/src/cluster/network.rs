@@ -9,7 +9,7 @@ use gossip_core::{Identity, Instant, Lane};
 use super::Reached;
 use super::attacks::Attacker;
 use super::endings::Ending;
-use super::faults::Faults;
+use super::faults::{Faults, Route};
 use super::member::{Disk, Member, Start};
 use super::oracle::{JOIN_MARGIN, Oracle, Scene};
 use super::replay::Recorder;
@@ -28,15 +28,13 @@ const JOIN_TIME: Duration = Duration::from_millis(400);
 const MAX_JOIN_TIME: Duration = Duration::from_secs(30);
 /// Extra fuel that is lent for that time, because members with a rate limit take many turns to join.
 const JOIN_FUEL: isize = 100 * FUEL;
-/// Honest members are stopped for at most this long in total. The time of a member's last ping wraps around, so after
-/// a stop of more than a year a crashed member can appear to have just sent one.
-const MAX_JUMPED: Duration = Duration::from_hours(360 * 24);
 
 /// A packet in flight.
 #[derive(Clone)]
 pub(super) struct Flight {
-    /// The member that sent it.
+    /// The member that sent it, and its identity at that time.
     pub(super) from: usize,
+    pub(super) sender: Identity,
     /// The source address that its receiver observes.
     pub(super) source: u64,
     pub(super) to: usize,
@@ -97,10 +95,12 @@ impl Cluster {
             let start = Start { now: START, me, addr: at as u64, contacts: Vec::from_iter((at > 0).then_some(0)) };
             cluster.members.push(Member::start(&start, options, credentials, Disk::default()));
         }
+        let has_rate_limit = cluster.has_rate_limit();
         if let Some(oracle) = &mut cluster.oracle {
             oracle.conditions.is_cold = is_cold;
+            oracle.conditions.has_rate_limit = has_rate_limit;
         }
-        if cluster.has_rate_limit() {
+        if has_rate_limit {
             cluster.disturb();
         }
         if !is_cold {
@@ -166,11 +166,7 @@ impl Cluster {
         let unit = [1, 10, 600, 86_400][input.below(4)];
         self.disturb();
         match input.byte() {
-            count if self.is_honest() => {
-                let remaining = MAX_JUMPED.saturating_sub(self.now.since(START));
-                self.now += Duration::from_secs(unit * (1 + u64::from(count))).min(remaining);
-            }
-            count @ ..250 => self.now += Duration::from_secs(unit * (1 + u64::from(count))),
+            count if count < 250 || self.is_honest() => self.now += Duration::from_secs(unit * (1 + u64::from(count))),
             _ => {
                 self.now = self.now.max(Instant::from_micros(u64::MAX - input.number()));
                 self.must_recover = false;
@@ -237,6 +233,7 @@ impl Cluster {
         }
         *fuel -= 1;
         let now = *now;
+        let sender = members[from].node().identity();
         let send = |addr, lane, bytes: &[u8]| {
             if *SHOWS_PACKETS {
                 trace!(now, "    m{from} to {addr}, {lane:?}: {:?}", Vec::from_iter(section_sizes(bytes)));
@@ -244,9 +241,10 @@ impl Cluster {
             let Some(route) = faults.route(now, from, addr, lane, bytes.len()).filter(|it| it.to < size) else {
                 return;
             };
-            let flight = Flight { from, source: route.source, to: route.to, lane, sent_at: now, bytes: bytes.to_vec() };
-            let place = flights.partition_point(|(arrival, _)| *arrival <= route.arrival);
-            flights.insert(place, (route.arrival, flight));
+            let Route { source, to, arrival } = route;
+            let flight = Flight { from, sender, source, to, lane, sent_at: now, bytes: bytes.to_vec() };
+            let place = flights.partition_point(|(other, _)| *other <= arrival);
+            flights.insert(place, (arrival, flight));
         };
         members[from].turn(now, send, |node, event| {
             trace!(now, "  m{from} {event:?}");
@@ -263,7 +261,8 @@ impl Cluster {
         if self.must_recover {
             self.recover();
         }
-        for member in self.members {
+        for mut member in self.members {
+            member.subject.read_events(|_, _| ());
             member.subject.check();
             member.stop();
         }

@@ -1,6 +1,6 @@
 //! An attacker without a key, who drops, duplicates and replays the packets of honest members.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use gossip_core::internal::wire::kv::{Entry, State};
 use gossip_core::internal::wire::membership::{Claim, Probe, Record};
@@ -19,13 +19,14 @@ const MAX_RECORDED: usize = 128;
 #[derive(Default)]
 pub(super) struct Recorder {
     packets: VecDeque<Recorded>,
+    /// The receivers that had forgotten a sender when its packet was replayed.
+    lost_windows: BTreeSet<(usize, NodeId)>,
     pub(super) is_stopped: bool,
 }
 
 #[derive(Clone)]
 struct Recorded {
     flight: Flight,
-    sender: Identity,
     receiver: Identity,
     is_accepted: bool,
 }
@@ -63,18 +64,22 @@ impl Cluster {
             self.deliver(flight);
             return;
         }
-        let [sender, receiver] = [flight.from, flight.to].map(|at| self.members[at].node().identity());
+        let (sender, receiver) = (flight.sender, self.members[flight.to].node().identity());
         let packet = self.attacker.has_rules().then(|| Packet::parse(&flight.bytes, flight.lane, sender, receiver));
         let mut is_accepted = false;
         for _ in 0..packet.flatten().map_or(1, |packet| self.attacker.copies_of(&packet)) {
             is_accepted |= self.deliver(flight.clone());
         }
 
+        // The replay window for a generation begins when the receiver lists it.
+        let row = self.members[flight.to].node().members().get(sender.id);
+        is_accepted &= row.is_some_and(|row| row.generation >= sender.generation);
+
         let packets = &mut self.recorder.packets;
         if packets.len() == MAX_RECORDED {
             packets.pop_front();
         }
-        packets.push_back(Recorded { flight, sender, receiver, is_accepted });
+        packets.push_back(Recorded { flight, receiver, is_accepted });
     }
 
     /// Sends one of the recorded packets again, or all of them.
@@ -93,8 +98,12 @@ impl Cluster {
     fn replay_packet(&mut self, mut recorded: Recorded, input: &mut Input<'_>) {
         self.disturb();
         let to = recorded.flight.to;
-        // A node that has forgotten the sender has no replay window for it, and trusts it while joining its address.
-        let has_window = recorded.is_accepted && self.members[to].node().members().get(recorded.sender.id).is_some();
+        // A node has no replay window for a sender that it has forgotten, and trusts it while joining its address.
+        let id = recorded.flight.sender.id;
+        if self.members[to].node().members().get(id).is_none() {
+            self.recorder.lost_windows.insert((to, id));
+        }
+        let has_window = recorded.is_accepted && !self.recorder.lost_windows.contains(&(to, id));
         if self.security == Security::None || !has_window || self.members[to].is_paused {
             self.deliver(recorded.flight);
             return;
@@ -116,8 +125,8 @@ impl Recorded {
     /// Gives the packet an ack, and a new member or key, but keeps its number. It then stands for a recorded packet
     /// whose content the receiver has since forgotten, which would take a real cluster days.
     fn add_content(&mut self, input: &mut Input<'_>) {
-        let Self { flight, sender, receiver, .. } = self;
-        let packet = Packet::parse(&flight.bytes, flight.lane, *sender, *receiver);
+        let Self { flight, receiver, .. } = self;
+        let packet = Packet::parse(&flight.bytes, flight.lane, flight.sender, *receiver);
         let Some(mut packet) = packet.filter(|it| it.seal.as_ref().is_some_and(|seal| !seal.is_access())) else {
             return;
         };

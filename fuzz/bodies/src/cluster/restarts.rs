@@ -1,5 +1,7 @@
 //! Restarts of a member's process, with any disk and identity.
 
+use std::time::Duration;
+
 use gossip_core::{Identity, NodeId};
 
 use super::member::{Disk, Member, Start};
@@ -10,11 +12,15 @@ use crate::snapshot::mutate;
 
 /// Starting a node costs as much as this many turns.
 const START_FUEL: isize = 20;
+const DOWNTIMES: [Duration; 4] =
+    [Duration::from_millis(100), Duration::from_secs(1), Duration::from_secs(4), Duration::from_secs(12)];
 
 /// What a new process finds on its disk.
 pub(super) enum Data {
     /// Everything that the former process had.
     Current,
+    /// The same, but the new process starts this much later.
+    AfterDowntime(Duration),
     Other(Disk),
 }
 
@@ -40,6 +46,10 @@ impl Cluster {
         };
         self.must_recover &= me.id != id || me.generation > generation;
         let contact = (input.below(4) < 3).then(|| self.faults.address((at + 1) % self.members.len()));
+        let data = match data {
+            Data::Current if input.escape() => Data::AfterDowntime(DOWNTIMES[input.below(DOWNTIMES.len())]),
+            data => data,
+        };
         self.replace(at, me, Vec::from_iter(contact), data);
         if contact.is_some() && self.members[at].options.is_managed {
             self.expect_catch_up(at);
@@ -57,10 +67,15 @@ impl Cluster {
 
     pub(super) fn replace(&mut self, at: usize, me: Identity, contacts: Vec<u64>, data: Data) {
         self.fuel -= START_FUEL;
-        let keeps_data = matches!(data, Data::Current);
+        let keeps_data = !matches!(data, Data::Other(_));
         let disk = match data {
             Data::Current => {
                 self.members[at].save(self.now);
+                self.members[at].disk.clone()
+            }
+            Data::AfterDowntime(downtime) => {
+                self.members[at].save(self.now);
+                self.stay_down(at, downtime);
                 self.members[at].disk.clone()
             }
             Data::Other(disk) => disk,
@@ -79,14 +94,20 @@ impl Cluster {
         std::mem::replace(&mut self.members[at], member).stop();
     }
 
+    fn stay_down(&mut self, at: usize, downtime: Duration) {
+        self.disturb();
+        self.members[at].is_paused = true;
+        self.run(downtime);
+    }
+
     /// Compares a member's keys with those of the process that is about to replace it.
     fn check_restart(&mut self, at: usize, successor: &Member) {
         let has_skew = self.oracle().conditions.has_skew;
         let former = &mut self.members[at].subject;
+        // Opening the store brings its clock up to date.
+        former.run(|node| _ = node.kv_mut(self.now));
         check_restored(former.node(), successor.node(), has_skew);
         if !has_skew {
-            // Opening the store brings its clock up to date.
-            former.run(|node| _ = node.kv_mut(self.now));
             check_restored_ttls(former.node(), successor.node());
         }
     }

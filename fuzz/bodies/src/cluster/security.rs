@@ -30,7 +30,7 @@ static INVITES: LazyLock<[Invite; 3]> = LazyLock::new(|| {
     [first, invite(2), invite(3)]
 });
 
-fn admin() -> Admin {
+pub(super) fn admin() -> Admin {
     Admin::new(ADMIN.clone(), "")
 }
 
@@ -57,9 +57,9 @@ pub(super) struct Credentials {
     key_pair: Option<KeyPair>,
     /// The members file, if an operator has replaced the initial one.
     roster: Option<Roster>,
-    invite: Option<Invite>,
+    pub(super) invite: Option<Invite>,
     /// The stored access state, or `None` if the member has no storage.
-    saved: Option<Vec<u8>>,
+    pub(super) saved: Option<Vec<u8>>,
 }
 
 impl Credentials {
@@ -222,20 +222,30 @@ impl Cluster {
 
     /// Replaces the cluster key as the manual describes, which must not disturb any member.
     pub(super) fn rotate_key(&mut self) {
-        let size = self.members.len();
         if matches!(self.security, Security::Access | Security::AccessAndKeyPairs) {
-            return self.change_access_list(size, Change::Rotate);
+            return self.change_access_list(self.members.len(), Change::Rotate);
         }
-        for keyring in [&[Some(0), Some(1)][..], &[Some(1), Some(0)], &[Some(1)]] {
-            for at in 0..size {
-                self.set_keyrings(at..at + 1, keyring);
-                self.run(ROTATION_PAUSE);
+        self.roll_out(&[Some(0), Some(1)]);
+        self.roll_out(&[Some(1), Some(0)]);
+        self.eventually(SETTLE_TIME, |cluster| {
+            for (at, node) in cluster.members.iter().map(|member| member.node()).enumerate() {
+                let first = node.keyring().and_then(|keyring| keyring.ids().next()).expect("a key");
+                require!(node.keys_in_use().all(|(_, key)| key == first), "m{at} keeps using the old key");
             }
+            Ok(())
+        });
+        self.roll_out(&[Some(1)]);
+    }
+
+    fn roll_out(&mut self, keyring: &[Option<usize>]) {
+        for at in 0..self.members.len() {
+            self.set_keyrings(at..at + 1, keyring);
+            self.run(ROTATION_PAUSE);
         }
     }
 
     /// Hands a change to the first member, and waits until the first `count` members have made it.
-    fn change_access_list(&mut self, count: usize, change: Change) {
+    pub(super) fn change_access_list(&mut self, count: usize, change: Change) {
         let view = self.view(0).expect("the first member has the access list");
         let number = self.grant(0, &view, change).expect("a valid change");
         self.settle(0);
@@ -249,7 +259,7 @@ impl Cluster {
     }
 
     /// Returns a member's view as the admin receives it.
-    fn view(&mut self, at: usize) -> Option<View> {
+    pub(super) fn view(&mut self, at: usize) -> Option<View> {
         self.fuel -= CHANGE_FUEL;
         let view = self.members[at].node().access_view().ok()?;
         _ = (view.invites(), view.signed_ms(), view.has_disk(), view.cluster());

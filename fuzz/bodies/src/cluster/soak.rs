@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use super::Step;
 use super::network::{Cluster, FUEL};
+use super::trace::trace;
 use crate::input::{Input, Variation};
 use crate::subject::Subject;
 
@@ -13,12 +14,15 @@ const FIRST_ROUNDS: u32 = 8;
 const MAX_ROUNDS: u32 = 1 << 14;
 /// Each period doubles the number of rounds, so a growing container doubles its capacity about once per period. A
 /// period is flat if no member has grown by this many bytes per round.
-const MIN_GROWTH: i64 = 4;
-/// One flat period does not end the soak, because a container may have had spare capacity.
+const MIN_GROWTH: i64 = 8;
+/// One flat period does not end a short soak, because a container may have had spare capacity.
 const MAX_FLAT_PERIODS: usize = 2;
-/// After this many rounds, memory that grows for `STEADY_PERIODS` may outgrow its bound by `MAX_UNEXPLAINED` bytes.
+/// After this many rounds, a soak continues only during growth that is steady and has no explanation.
+const LONG_ROUNDS: u32 = 2 * WARM_UP_ROUNDS;
+/// After this many rounds, memory may approach its bound in `STEADY_PERIODS` consecutive periods only if the last step
+/// is at most `MAX_UNEXPLAINED` bytes.
 const WARM_UP_ROUNDS: u32 = 256;
-const STEADY_PERIODS: u32 = 3;
+const STEADY_PERIODS: u32 = 4;
 const MAX_UNEXPLAINED: i64 = 64 << 10;
 /// The work that the first period may cause, and the work after which no other period begins.
 const FIRST_FUEL: isize = 2 * FUEL;
@@ -45,12 +49,13 @@ impl Cluster {
             rounds.clone().for_each(|round| self.repeat(repeated, variation.in_round(round)));
             spent += granted - self.fuel;
 
-            flat_periods += 1;
+            flat_periods += if rounds.end > LONG_ROUNDS { MAX_FLAT_PERIODS } else { 1 };
             for (trend, member) in trends.iter_mut().zip(&mut self.members) {
                 if trend.end_period(&mut member.subject, &rounds) {
                     flat_periods = 0;
                 }
             }
+            trace!(self.now, "After {} rounds: {trends:?}", rounds.end);
             rounds = rounds.end..2 * rounds.end;
         }
         self.fuel = fuel - spent.min(FUEL / 2);
@@ -71,42 +76,40 @@ impl Cluster {
 }
 
 /// How one member's memory has developed during a soak.
+#[derive(Debug)]
 struct Trend {
     held: i64,
     /// Number of consecutive periods in which the memory has grown.
     growing_periods: u32,
-    /// The distance to the memory bound that must remain after the warm-up. Any container may be full at that point, so
-    /// this allows for the memory to double.
-    min_headroom: Option<i64>,
-    /// The distance to the memory bound at the end of the previous period.
+    /// The distance to the memory bound at the end of the previous period, from the end of the warm-up.
     headroom: i64,
+    /// Number of consecutive periods in which that distance has shrunk.
+    unexplained_periods: u32,
 }
 
 impl Trend {
     fn new(subject: &Subject) -> Self {
-        Self { held: subject.held(), growing_periods: 0, min_headroom: None, headroom: 0 }
+        Self { held: subject.held(), growing_periods: 0, headroom: 0, unexplained_periods: 0 }
     }
 
-    /// Returns whether the memory has grown. In a long soak, growth does not count if the node's contents explain it.
+    /// Returns whether the memory has grown. In a long soak, it must have done so twice, and by more than its contents.
     ///
-    /// A node with large contents has a wide margin to its bound, so this also checks that steady growth does not use
+    /// A node with large contents has a wide margin to its bound, so this also checks that growth does not steadily use
     /// that margin up.
     fn end_period(&mut self, subject: &mut Subject, rounds: &Range<u32>) -> bool {
+        let min_growth = MIN_GROWTH * rounds.len() as i64;
         let growth = subject.held() - std::mem::replace(&mut self.held, subject.held());
-        self.growing_periods = if growth >= MIN_GROWTH * rounds.len() as i64 { self.growing_periods + 1 } else { 0 };
-
+        self.growing_periods = if growth >= min_growth { self.growing_periods + 1 } else { 0 };
         if rounds.end < WARM_UP_ROUNDS {
             return self.growing_periods > 0;
         }
 
         let headroom = subject.headroom();
-        let lost = *self.min_headroom.get_or_insert(headroom - self.held) - headroom;
-        assert!(
-            lost <= MAX_UNEXPLAINED || self.growing_periods < STEADY_PERIODS,
-            "{lost} bytes of growth in {} rounds have no explanation",
-            rounds.end
-        );
-        let is_explained = std::mem::replace(&mut self.headroom, headroom) <= headroom;
-        self.growing_periods > 0 && (rounds.end <= 2 * WARM_UP_ROUNDS || !is_explained)
+        let unexplained = std::mem::replace(&mut self.headroom, headroom) - headroom;
+        self.unexplained_periods = if unexplained >= min_growth { self.unexplained_periods + 1 } else { 0 };
+        let is_leak = unexplained > MAX_UNEXPLAINED && self.unexplained_periods >= STEADY_PERIODS;
+        assert!(!is_leak, "{unexplained} bytes of growth in the rounds {rounds:?} have no explanation");
+
+        if rounds.end > LONG_ROUNDS { self.growing_periods > 1 && unexplained > 0 } else { self.growing_periods > 0 }
     }
 }

@@ -36,6 +36,8 @@ pub(super) enum Call {
     Usual,
     /// Hands the value's buffer to the store.
     Owned,
+    /// Skips the write if it would change nothing.
+    IfChanged,
     Transaction,
 }
 
@@ -79,6 +81,8 @@ impl Cluster {
             _ => (Call::Usual, Scope::Shared, options),
         };
 
+        let call = if kind == 2 { Call::IfChanged } else { call };
+
         let is_awaited = input.escape();
         key.push(0);
         for place in 0..count {
@@ -102,7 +106,7 @@ impl Cluster {
         }
     }
 
-    /// Makes one call. Only a transaction has several writes. Returns `None` if the node rejects the call.
+    /// Makes one call. Only a transaction has several writes. Returns `None` if the node rejects or skips it.
     pub(super) fn call_store(&mut self, at: usize, call: Call, writes: &[Write]) -> Option<Version> {
         let now = self.now;
         let mut attempts = Vec::new();
@@ -117,6 +121,10 @@ impl Cluster {
         let member = &mut self.members[at];
         let result = member.subject.run(|node| apply(&mut node.kv_mut(now), call, writes, &values));
         trace!(now, "  m{at} {result:?} {writes:?}");
+        let Some(result) = result.transpose() else {
+            self.tell(at, |_, scene, _| attempts[0].check_skip(scene));
+            return None;
+        };
         member.seen.written = result.ok().or(member.seen.written);
 
         for attempt in &attempts {
@@ -172,15 +180,16 @@ impl Cluster {
     }
 }
 
-/// `values` has the bytes of each write that sets a value.
+/// `values` has the bytes of each write that sets a value. Returns `None` if the write was skipped.
 fn apply(
     kv: &mut KvMut<'_, u64>,
     call: Call,
     writes: &[Write],
     values: &[Option<Vec<u8>>],
-) -> Result<Version, KvError> {
+) -> Result<Option<Version>, KvError> {
     let Write { scope, ref key, change, options } = writes[0];
-    match (call, &values[0]) {
+    let version = match (call, &values[0]) {
+        (Call::IfChanged, Some(value)) => return kv.set_if_changed(scope, key, value, &options),
         (Call::Transaction, _) => {
             let pairs: Vec<_> =
                 writes.iter().zip(values).map(|(write, value)| (&write.key[..], value.as_deref())).collect();
@@ -194,5 +203,6 @@ fn apply(
             kv.update_with(scope, key, &options, |content, pen| change.update(content, pen))
                 .map(|(version, ())| version)
         }
-    }
+    };
+    version.map(Some)
 }

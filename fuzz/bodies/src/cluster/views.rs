@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gossip_core::kv::{Scope, StoredKey};
+use gossip_core::kv::{Scope, StoredKey, Version};
 use gossip_core::watch::{KeyUpdate, KeyView, MemberStateView};
 use gossip_core::{Bytes, Event, Node};
 
@@ -49,8 +49,12 @@ impl Views {
             let is_live = node.members().get(state.member.id).is_some_and(|row| row.status.is_live());
             let viewed = state.keys.iter().map(|entry| (&entry.key[..], &entry.value[..]));
             let is_same = viewed.eq(kv.keys(Some(Scope::Own(state.member.id)), PREFIX).map(content));
-            // The view keeps describing the previous run until the metadata of a new one has arrived.
-            let may_lag = node.members().awaits_metadata(state.member.id);
+            // The view keeps describing the previous run until the record and the metadata of a new one have arrived.
+            let is_ahead = |version: &Version| version.generation() > state.member.generation;
+            let has_new_run = kv
+                .keys(Some(Scope::Own(state.member.id)), PREFIX)
+                .any(|it| it.ends_with_run() && it.versions().iter().any(is_ahead));
+            let may_lag = has_new_run || node.members().awaits_metadata(state.member.id);
             assert!(is_live && (is_same || may_lag), "a view of a member differs from the store: {state:?}");
         }
     }

@@ -21,6 +21,14 @@ const STEPS: usize = u64::BITS as usize;
 type Any = Content<u64, u64>;
 type Allocator<'a> = DotAllocator<'a, u64>;
 
+/// Reads and changes a value that no history may have produced. Only the contracts of the calls are checked.
+pub(crate) fn exercise(mut replica: Causal<u64, Any>, input: &mut Input<'_>) {
+    let operation = Operation::choose(input);
+    View::of(replica.value());
+    replica.write(7, |content, allocator| operation.apply(content, allocator));
+    View::of(replica.value());
+}
+
 /// A container that replicates a value.
 trait State: Clone + Default {
     fn content(&self) -> &Any;

@@ -42,6 +42,8 @@ const PUBLISHER: usize = 384;
 /// not report: those for direct messages, keys, large payloads and aggregates.
 const DEFERRED_RESPONSE: usize = 288;
 const MAX_DEFERRED_RESPONSES: usize = 4096 + 1024 + 1024 + 512;
+/// The queue for keys also fills without any request, because a timer adds pushes to it.
+const MAX_DEFERRED_PUSHES: usize = 1024;
 /// Memory for each entry of a queue.
 const QUEUED: usize = 512;
 /// Memory for each byte of input whose responses or events have not been polled.
@@ -167,7 +169,8 @@ impl Peaks {
         self.announced_parts = (stats.bulk_parts as usize).min(MAX_ANNOUNCED_PARTS);
         self.relayed_bytes = (stats.relay_forwarded_bytes as usize).min(MAX_RELAYED_BYTES);
         if node.config().max_bytes_per_second > 0 {
-            self.deferred_responses = (stats.packets_received as usize).min(MAX_DEFERRED_RESPONSES);
+            self.deferred_responses =
+                (stats.packets_received as usize + MAX_DEFERRED_PUSHES).min(MAX_DEFERRED_RESPONSES);
         }
 
         self.has_expired_keys |= kv.expired_bytes() > 0;

@@ -22,6 +22,8 @@ const MAX_BURST: usize = 20_000;
 const MAX_TURNS: usize = 6;
 /// Number of bytes at the start of a packet that include its checksum, which stands for the rest.
 const HASHED_LEN: usize = 5;
+/// Number of kinds of events.
+const KINDS: usize = Kind::Other as usize + 1;
 
 pub(crate) struct Subject {
     node: Node<u64>,
@@ -265,7 +267,12 @@ impl Subject {
     /// Passes all events to `each`, which may allocate only memory that a later call of [`Self::run`] frees.
     pub(crate) fn read_events(&mut self, mut each: impl FnMut(&mut Node<u64>, &Event<u64>)) {
         self.run(|node| {
+            let mut ends_in_loss = [false; KINDS];
             while let Some(event) = node.poll_event() {
+                let is_loss = matches!(event, Event::Lagged(_));
+                let kind = if is_loss { node.last_loss().kind() } else { Kind::of(&event).0 };
+                let follows_loss = std::mem::replace(&mut ends_in_loss[kind as usize], is_loss);
+                assert!(!is_loss || !follows_loss, "consecutive losses of {kind:?} take an entry each");
                 each(node, &event);
             }
         });
@@ -279,7 +286,7 @@ impl Subject {
         let burst_bytes = if self.has_polled { limits.burst_bytes } else { 0 };
         self.has_polled |= most > 0;
         self.run(|node| {
-            let mut kinds = [(0, 0); Kind::Other as usize + 1];
+            let mut kinds = [(0, 0); KINDS];
             for event in (0..most).map_while(|_| node.poll_event()) {
                 let (kind, content) = Kind::of(&event);
                 let (told, bytes) = &mut kinds[kind as usize];

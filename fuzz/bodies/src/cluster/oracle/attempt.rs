@@ -74,6 +74,16 @@ impl Attempt {
         assert!(may_evict || node.kv().fingerprint() == self.fingerprint, "{error:?} has changed the store of m{at}");
     }
 
+    /// Checks that a write which was skipped would have changed nothing, not even a TTL.
+    pub(in crate::cluster) fn check_skip(&self, scene: Scene<'_>) {
+        let Write { scope, ref key, options, .. } = self.write;
+        let is_renewal = options.expires.is_some_and(|ttl| ttl != WriteOptions::THIS_RUN);
+        let is_latest = scene.node.kv().siblings(scope, key).len() == 1 && (self.is_complete || scope != Scope::Shared);
+        assert!(is_latest && !is_renewal, "m{} skips {:?}", scene.at, self.write);
+        assert_eq!(scene.node.kv().fingerprint(), self.fingerprint, "a skipped write has changed the store");
+        self.check_result(scene);
+    }
+
     /// Checks that the writer shows the exact result of the write.
     pub(super) fn check_result(&self, Scene { at, node, .. }: Scene<'_>) {
         let Write { scope, ref key, change, options } = self.write;

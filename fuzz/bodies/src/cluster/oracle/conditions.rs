@@ -5,6 +5,7 @@ use std::time::Duration;
 use gossip_core::{Event, Instant, MemberChange};
 
 use super::Scene;
+use crate::cluster::recovery::SETTLE_TIME;
 use crate::cluster::setup::MAX_MEMBERS;
 use crate::network::START;
 
@@ -55,12 +56,16 @@ pub(in crate::cluster) enum Network {
 #[derive(Debug, Default)]
 pub(in crate::cluster) struct Conditions {
     pub(in crate::cluster) network: Network,
+    /// The last turn before the first fault.
+    flawless_until: Instant,
     /// When the faults ended.
     pub(in crate::cluster) healed_at: Option<Instant>,
     /// The longest time between the sending of a packet and its delivery.
     pub(in crate::cluster) longest_transit: Duration,
     /// Whether the steps began before the members had joined.
     pub(in crate::cluster) is_cold: bool,
+    /// Whether a member has a limit on its sending rate.
+    pub(in crate::cluster) has_rate_limit: bool,
     /// Whether a member's wall clock was wrong, or it was told of a sleep that the others did not have.
     pub(in crate::cluster) has_skew: bool,
     /// Whether a member has left, or was removed or replaced by one with another id.
@@ -107,6 +112,13 @@ impl Conditions {
         self.healed_at.unwrap_or(now).since(START)
     }
 
+    /// Whether the faults were too short for a member to be declared down, because it can refute a suspicion in time.
+    pub(super) fn were_faults_brief(&self, Scene { now, node, .. }: Scene<'_>) -> bool {
+        let time = self.healed_at.unwrap_or(now).since(self.flawless_until) + 2 * self.longest_transit;
+        let may_last = self.is_cold || self.has_moved || self.has_rate_limit || !self.removed.is_empty();
+        time < node.config().membership.probe_interval && !may_last
+    }
+
     /// Whether a member may be missing from another's member list.
     pub(in crate::cluster) fn may_have_forgotten(&self, scene: Scene<'_>) -> bool {
         self.has_departure || self.fault_time(scene.now) >= scene.node.config().membership.forget_after / 2
@@ -118,9 +130,10 @@ impl Conditions {
     }
 
     /// Returns when all copies of a key or a message have expired. Time in transit does not count towards a TTL, and a
-    /// recent broadcast is sent without its age.
+    /// recent broadcast is sent without its age. A rate limit prolongs the transit of a large payload.
     pub(super) fn last_expiry(&self, deadline: Instant) -> Instant {
-        deadline + Duration::from_secs(1) + self.longest_transit * 2 * MAX_MEMBERS as u32
+        let margin = if self.has_rate_limit { SETTLE_TIME } else { Duration::from_secs(1) };
+        deadline + margin + self.longest_transit * 2 * MAX_MEMBERS as u32
     }
 
     pub(super) fn handle_restart(&mut self, at: usize, keeps_data: bool) {
@@ -142,6 +155,9 @@ impl Conditions {
     }
 
     pub(super) fn handle_turn(&mut self, scene: Scene<'_>) {
+        if self.network == Network::Flawless {
+            self.flawless_until = scene.now;
+        }
         if scene.node.has_refused_keys() {
             self.full.insert(scene.at);
         }

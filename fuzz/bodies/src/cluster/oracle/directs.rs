@@ -74,6 +74,8 @@ pub(in crate::cluster) struct Directs {
     restricted: MemberSet,
     /// The members that may have dropped a message after acknowledging it, because they did not read it.
     forgetful: MemberSet,
+    /// When a message last arrived or had its outcome.
+    last_progress: Instant,
 }
 
 impl Directs {
@@ -154,6 +156,9 @@ impl Directs {
         event: &Event<u64>,
         conditions: &Conditions,
     ) {
+        if matches!(event, Event::Direct(_) | Event::Sent { .. }) {
+            self.last_progress = scene.now;
+        }
         match event {
             Event::Direct(message) => {
                 let payload = Payload::identify(&message.data);
@@ -210,6 +215,24 @@ impl Directs {
                 };
                 assert!(is_true, "{envelope:?} fails with {reason:?}, which is not the cause");
             }
+        }
+    }
+
+    /// Checks that each message is pending until it has its outcome. That takes at most twice `direct.timeout`, which
+    /// begins again whenever an earlier message arrives.
+    pub(super) fn check_deadlines(&self, Scene { now, at, node }: Scene<'_>, conditions: &Conditions) {
+        if !conditions.is_prompt(at) || !conditions.restarted.is_empty() || !self.forgetful.is_empty() {
+            return;
+        }
+        for (id, envelope) in &self.pending[at] {
+            let Tally { deadline, sent, .. } = self.log[envelope];
+            assert!(node.directs().is_pending(*id), "m{at} has dropped {id:?} without an outcome");
+            let timeout = node.config().direct.timeout;
+            let latest = deadline.max(Some(self.last_progress + conditions.longest_transit + timeout));
+            assert!(
+                sent > 1 || latest.is_some_and(|latest| now <= latest + timeout),
+                "m{at} has no outcome for {id:?} after its timeout"
+            );
         }
     }
 

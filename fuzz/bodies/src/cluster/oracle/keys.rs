@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gossip_core::kv::{Diff, KvError, Scope, Version, WriteOptions};
+use gossip_core::kv::{Diff, KvError, Scope, StoredKey, Version, WriteOptions};
 use gossip_core::{Instant, Node, NodeId};
 
 use super::attempt::{Attempt, Write};
@@ -137,9 +137,11 @@ impl Keys {
         self.logs.get(&(scope, key.to_vec()))
     }
 
-    /// Returns the last write of each key.
-    pub(super) fn last_writes(&self) -> impl Iterator<Item = Version> {
-        self.logs.values().filter_map(|log| Some(log.writes.last()?.version))
+    /// Returns the last write of each key. A key that the node has dropped is left out, because its delete then
+    /// spreads only with a later comparison.
+    pub(super) fn last_writes(&self, node: &Node<u64>) -> impl Iterator<Item = Version> {
+        let kept = self.logs.iter().filter(|((scope, key), _)| !node.kv().versions(*scope, key).is_empty());
+        kept.filter_map(|(_, log)| Some(log.writes.last()?.version))
     }
 
     /// Returns false only if a node has certainly not seen a write. One that was overwritten may leave no trace.
@@ -177,8 +179,35 @@ impl Keys {
         }
     }
 
-    pub(super) fn check_capacity(&self, Scene { at, node, .. }: Scene<'_>) {
-        assert!(!node.has_refused_keys() || self.may_fill(node), "m{at} refuses keys far below its limits");
+    /// Checks that a plain value which has replaced all other writes has its own TTL.
+    pub(super) fn check_ttl(&self, Scene { now, at, .. }: Scene<'_>, stored: &StoredKey<'_>, conditions: &Conditions) {
+        let [version] = stored.versions()[..] else { return };
+        let Some((name, index)) = self.places.get(&version) else { return };
+        let writes = &self.logs[name].writes;
+        let (write, earlier) = (&writes[*index], &writes[..writes.len() - 1]);
+        let is_plain = |write: &Logged| matches!(write.change, Change::Set(_) | Change::Delete);
+        let is_alone = writes.iter().all(is_plain) && earlier.iter().all(|write| !write.replaced_by.is_empty());
+        let is_last = name.1 == stored.key() && *index == earlier.len();
+        if !is_alone || !is_last || write.is_ephemeral() || conditions.has_skew {
+            return;
+        }
+        let is_right = match (write.ttl, stored.expires_in()) {
+            (Some(ttl), Some(left)) => {
+                let deadline = write.time + ttl;
+                deadline <= now + left + MAX_EARLY && now + left <= conditions.last_expiry(deadline)
+            }
+            (ttl, left) => ttl == left,
+        };
+        assert!(is_right, "m{at} has the TTL {:?} after {write:?}", stored.expires_in());
+    }
+
+    pub(super) fn check_capacity(&self, Scene { at, node, .. }: Scene<'_>, conditions: &Conditions) {
+        // The disk of another member also records that it has refused keys.
+        let may_inherit = conditions.has_lost_disk && conditions.full.len() > 1;
+        assert!(
+            !node.has_refused_keys() || self.may_fill(node) || may_inherit,
+            "m{at} refuses keys far below its limits"
+        );
     }
 
     pub(super) fn check_settled(&self, replicas: &[Scene<'_>], conditions: &Conditions) -> Progress {

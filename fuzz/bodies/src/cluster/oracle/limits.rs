@@ -1,9 +1,8 @@
-//! The configured limits on a node's sending rate and memory.
+//! The configured limit on a node's sending rate.
 
 use gossip_core::Instant;
 
 use super::Scene;
-use crate::cluster::member::Member;
 use crate::cluster::setup::MAX_MEMBERS;
 
 /// The rate is averaged over one second. A node may also overdraw its allowance by the last packet.
@@ -25,10 +24,8 @@ impl Limits {
         self.0[at] = Meter::default();
     }
 
-    pub(super) fn check_turn(&mut self, Scene { now, at, node }: Scene<'_>, member: &Member) {
+    pub(super) fn check_turn(&mut self, Scene { now, at, node }: Scene<'_>) {
         let config = node.config();
-        let held = member.subject.held();
-        assert!(config.memory.is_none_or(|budget| held <= budget as i64), "m{at} exceeds its budget with {held} bytes");
         if config.max_bytes_per_second == 0 {
             return;
         }

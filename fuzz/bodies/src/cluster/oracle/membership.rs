@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gossip_core::{Event, MemberChange, MemberEvent, Node, NodeId, Status};
 
+use super::replication::MIN_COUNTED;
 use super::{Conditions, MemberSet, Network, Progress, Scene, require};
 use crate::cluster::member::Member;
 use crate::cluster::setup::MAX_MEMBERS;
+use crate::network::START;
 
 #[derive(Default)]
 pub(in crate::cluster) struct Membership {
@@ -50,7 +52,7 @@ impl Membership {
     pub(super) fn handle_event(&mut self, scene: Scene<'_>, event: &Event<u64>, conditions: &Conditions) {
         let at = scene.at;
         match event {
-            Event::Members(changes) => changes.iter().for_each(|change| self.handle_change(at, change, conditions)),
+            Event::Members(changes) => changes.iter().for_each(|change| self.handle_change(scene, change, conditions)),
             Event::Left => assert!(self.is_leaving(at), "m{at} stops although it was not told to leave"),
             Event::Partition { .. } => assert!(!conditions.is_calm(), "m{at} reports a partition without a fault"),
             Event::ClockSkew { .. } => assert!(conditions.has_skew, "m{at} falsely reports {event:?}"),
@@ -61,7 +63,8 @@ impl Membership {
         }
     }
 
-    fn handle_change(&mut self, at: usize, event: &MemberEvent<u64>, conditions: &Conditions) {
+    fn handle_change(&mut self, scene: Scene<'_>, event: &MemberEvent<u64>, conditions: &Conditions) {
+        let at = scene.at;
         let is_alone_in_failing = conditions.restarted.union(conditions.removed).len() <= 1;
         let may_fail = |tolerated: Network| {
             self.crashed.contains(&event.id)
@@ -71,6 +74,7 @@ impl Membership {
         };
         let is_possible = match event.change {
             MemberChange::Left => self.departed.contains(&event.id),
+            MemberChange::Down if conditions.were_faults_brief(scene) => may_fail(Network::Faulty),
             MemberChange::Down => may_fail(Network::OneCut),
             MemberChange::Suspect | MemberChange::Flapping => may_fail(Network::Flawless),
             _ => true,
@@ -85,7 +89,7 @@ impl Membership {
     }
 
     /// Checks that a member lists only identities that have existed, and that its events have described its table.
-    pub(super) fn check_table(&self, Scene { at, node, .. }: Scene<'_>, members: &[Member], conditions: &Conditions) {
+    pub(super) fn check_table(&self, Scene { now, at, node }: Scene<'_>, members: &[Member], conditions: &Conditions) {
         let mut live = BTreeMap::new();
         for row in node.members().iter().skip(1) {
             let current = members.iter().map(|member| member.node().identity()).find(|it| it.id == row.id);
@@ -95,6 +99,11 @@ impl Membership {
                 live.insert(row.id, (row.generation, *row.addr));
             }
         }
+
+        let knows_all = !conditions.is_cold && conditions.restarted.is_empty() && !conditions.has_departure;
+        let lacks_majority = 2 * (live.len() + 1) <= members.len() && now.since(START) < MIN_COUNTED;
+        assert!(!node.has_majority() || !(knows_all && lacks_majority), "m{at} claims a majority with {live:?}");
+        assert!(!node.has_majority() || !node.is_in_minority(), "m{at} is in both a majority and a minority");
 
         if !conditions.lagged.contains(at) && !self.is_leaving(at) {
             let mut reported = self.reported[at].clone();

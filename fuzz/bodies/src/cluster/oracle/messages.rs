@@ -55,6 +55,8 @@ struct Published {
     may_be_withdrawn: bool,
     /// The message that has cancelled or replaced it.
     successor: Option<MessageId>,
+    /// The members that have received that message before this one.
+    forewarned: MemberSet,
 }
 
 /// What one run of a member has seen.
@@ -131,6 +133,7 @@ impl Messages {
             outsiders,
             receivers: MemberSet::default(),
             successor: None,
+            forewarned: MemberSet::default(),
         };
         assert!(self.log.insert(id, message).is_none(), "{id:?} is used twice");
     }
@@ -166,10 +169,13 @@ impl Messages {
             // A message counts as received while it waits for its payload or for its predecessors.
             let Publication { payload, is_ordered, .. } = message.publication;
             let may_have_waited = is_ordered || payload.len > MAX_SMALL_LEN || self.selective.contains(at);
-            if !has_record || may_have_waited || former.delivered.contains(id) || former.has_reported(*id) {
+            let is_unknown = former.has_begun_after(*id);
+            if !has_record || may_have_waited || is_unknown || former.delivered.contains(id) || former.has_reported(*id)
+            {
                 message.audience.remove(at);
             }
             message.outsiders.remove(at);
+            message.forewarned.remove(at);
             if !has_record {
                 message.newcomers.insert(at);
             }
@@ -191,6 +197,19 @@ impl Messages {
             }
             Event::Coverage(id, coverage) => self.check_coverage(at, id, coverage, conditions),
             _ => (),
+        }
+    }
+
+    /// Records the cancellations that have overtaken their messages. No event reports them.
+    pub(super) fn check_turn(&mut self, Scene { at, node, .. }: Scene<'_>, conditions: &Conditions) {
+        if self.selective.contains(at) || !conditions.is_prompt(at) || self.log.len() >= MAX_CACHED_MESSAGES {
+            return;
+        }
+        let has = |id| node.broadcasts().age(id).is_some();
+        for (id, message) in &mut self.log {
+            if message.successor.is_some_and(has) && !has(*id) && node.config().broadcast.topics.is_empty() {
+                message.forewarned.insert(at);
+            }
         }
     }
 
@@ -222,7 +241,7 @@ impl Messages {
     /// Checks that it is not too late to deliver a message.
     fn check_timing(&self, scene: Scene<'_>, id: MessageId, conditions: &Conditions) {
         let Scene { now, at, node } = scene;
-        let Published { publication, time, successor, audience, outsiders, .. } = &self.log[&id];
+        let Published { publication, time, successor, forewarned, audience, outsiders, .. } = &self.log[&id];
         let is_wanted = subscribes(node, publication.topic) || !outsiders.contains(at);
         assert!(is_wanted, "m{at} delivers {id:?}, whose topic it does not subscribe to");
 
@@ -232,7 +251,7 @@ impl Messages {
             assert!(age <= now.since(*time) + MAX_AGE_ERROR, "m{at} overstates the age of {id:?} as {age:?}");
         }
         let is_replaced = successor.is_some_and(|successor| {
-            self.has_delivered(at, successor)
+            (self.has_delivered(at, successor) || forewarned.contains(at))
                 && node.broadcasts().age(successor).is_some()
                 && self.is_all_cached(scene, conditions)
         });
@@ -253,7 +272,7 @@ impl Messages {
         self.receivers[at].surveys.remove(&id);
         let message = &self.log[&id];
         let unknown = [self.selective, conditions.slow_readers, conditions.lagged, conditions.restarted];
-        let possible = unknown.into_iter().fold(message.receivers, MemberSet::union);
+        let possible = unknown.into_iter().fold(message.receivers.union(message.outsiders), MemberSet::union);
         let is_undelivered = message.publication.is_ordered || message.may_be_withdrawn;
         assert!(coverage.have <= coverage.asked, "m{at} reports {coverage:?}");
         assert!(is_undelivered || coverage.have <= possible.len(), "m{at} reports {coverage:?} for {message:?}");
@@ -309,6 +328,14 @@ impl Published {
 }
 
 impl Receiver {
+    /// Whether the first message that was delivered from this publisher is a later one. The member may then take that
+    /// to be the publisher's first.
+    fn has_begun_after(&self, id: MessageId) -> bool {
+        let mut delivered =
+            self.delivered.range(MessageId { sequence: 0, ..id }..=MessageId { sequence: u64::MAX, ..id });
+        delivered.next().is_some_and(|first| *first > id)
+    }
+
     fn has_reported(&self, id: MessageId) -> bool {
         self.gaps.iter().any(|(from, first, last)| *from == origin(id) && (*first..=*last).contains(&id.sequence))
     }

@@ -4,6 +4,7 @@
 //! liveness rules once the faults have ended. [`Conditions`] records the faults that exempt a run from a rule.
 
 mod aggregates;
+mod alarms;
 mod attempt;
 mod conditions;
 pub(super) mod contracts;
@@ -20,6 +21,7 @@ mod watch;
 use gossip_core::{Event, Instant, Node};
 
 use self::aggregates::Aggregates;
+use self::alarms::Alarms;
 pub(super) use self::attempt::{Attempt, Write};
 pub(super) use self::conditions::{Conditions, MemberSet, Network};
 use self::directs::Directs;
@@ -66,6 +68,7 @@ pub(super) struct Oracle {
     pub(super) keys: Keys,
     pub(super) replication: Replication,
     pub(super) aggregates: Aggregates,
+    alarms: Alarms,
     watches: Watches,
     profiles: Profiles,
     limits: Limits,
@@ -82,6 +85,7 @@ impl Oracle {
         self.directs.handle_restart(at);
         self.keys.handle_restart(at, keeps_data, members);
         self.replication.handle_restart(at);
+        self.alarms.handle_restart(at);
         self.watches.handle_restart(at);
         self.profiles.handle_restart(at);
         self.limits.handle_restart(at);
@@ -93,6 +97,7 @@ impl Oracle {
         self.messages.handle_event(scene, event, &self.conditions);
         self.directs.handle_event(scene, event, &self.conditions);
         self.replication.handle_event(scene, event);
+        self.alarms.handle_event(scene.at, event);
         self.watches.handle_event(scene.at, event);
         self.profiles.handle_event(scene.at, event);
         if let Event::Compared(diff) = event {
@@ -105,7 +110,8 @@ impl Oracle {
         let scene = Scene { now, at, node: members[at].node() };
         self.conditions.handle_turn(scene);
         self.profiles.check_turn(scene);
-        self.limits.check_turn(scene, &members[at]);
+        self.limits.check_turn(scene);
+        self.messages.check_turn(scene, &self.conditions);
         self.watches.refresh(scene, &self.keys, &self.conditions);
         self.replication.check_turn(scene, members, &self.keys, &self.conditions);
     }
@@ -116,8 +122,9 @@ impl Oracle {
             let scene = Scene { now, at, node: member.node() };
             self.membership.check_table(scene, members, &self.conditions);
             self.watches.check_store(scene, &self.keys, &self.conditions);
-            self.keys.check_capacity(scene);
-            self.profiles.check_view(scene);
+            self.keys.check_capacity(scene, &self.conditions);
+            self.directs.check_deadlines(scene, &self.conditions);
+            self.profiles.check_view(scene, &self.conditions);
             replication::check_stability(scene, members, &self.keys, &self.conditions);
         }
     }
@@ -133,6 +140,7 @@ impl Oracle {
         let scenes = members.iter().enumerate().map(|(at, member)| Scene { now, at, node: member.node() });
         let running: Vec<Scene<'_>> = scenes.filter(|scene| !self.conditions.removed.contains(scene.at)).collect();
         membership::check_settled(&running)?;
+        self.alarms.check_settled(&running, members.len(), &self.conditions)?;
         self.directs.check_settled(&running, &self.conditions)?;
         self.messages.check_settled(&running, &self.conditions)?;
 

@@ -1,11 +1,11 @@
 //! A member's metadata is only ever shown as it was published, and never goes back to an older version.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gossip_core::watch::MemberView;
 use gossip_core::{Event, Identity, MemberChange, NodeId};
 
-use super::Scene;
+use super::{Conditions, Scene};
 use crate::cluster::setup::MAX_MEMBERS;
 
 #[derive(Default)]
@@ -22,6 +22,8 @@ struct Observer {
     /// A copy of the live members that is updated incrementally.
     view: MemberView<u64>,
     revision: Option<u64>,
+    /// The metadata of the live peers at the last step, without the peers that an event has named since.
+    unchanged: BTreeMap<NodeId, Vec<u8>>,
 }
 
 impl Profiles {
@@ -31,6 +33,8 @@ impl Profiles {
 
     pub(super) fn handle_event(&mut self, at: usize, event: &Event<u64>) {
         let Event::Members(changes) = event else { return };
+        let named: BTreeSet<NodeId> = changes.iter().map(|change| change.id).collect();
+        self.observers[at].unchanged.retain(|id, _| !named.contains(id));
         // The member may be forgotten, and then learned again from a peer that lags behind.
         for change in changes.iter().filter(|it| matches!(it.change, MemberChange::Down | MemberChange::Left)) {
             self.observers[at].versions.remove(&Identity::new(change.id, change.generation));
@@ -59,10 +63,15 @@ impl Profiles {
         observer.view.refresh(&members);
     }
 
-    /// Checks that the incremental view of the members equals a new one.
-    pub(super) fn check_view(&mut self, Scene { at, node, .. }: Scene<'_>) {
+    /// Checks that events have announced new metadata, and that the incremental view of the members equals a new one.
+    pub(super) fn check_view(&mut self, Scene { at, node, .. }: Scene<'_>, conditions: &Conditions) {
         let members = node.members();
-        let view = &mut self.observers[at].view;
+        let Observer { view, unchanged, .. } = &mut self.observers[at];
+        for row in members.iter().skip(1).filter(|row| row.status.is_live()) {
+            let is_same = unchanged.insert(row.id, row.metadata.to_vec()).is_none_or(|before| before == row.metadata);
+            assert!(is_same || conditions.lagged.contains(at), "m{at} has no event for the metadata of {row:?}");
+        }
+
         view.refresh(&members);
         let mut fresh = MemberView::new();
         fresh.refresh(&members);

@@ -1,5 +1,6 @@
 //! Verifies what members claim about replication: acknowledgements, stability, completeness and convergence.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gossip_core::kv::{Completeness, Quorum, Version};
@@ -14,7 +15,7 @@ use crate::network::START;
 /// A member that is catching up may count itself as partitioned after this long.
 const MIN_PATIENCE: Duration = Duration::from_millis(800);
 /// A member that is down counts towards the cluster's size for at least this long.
-const MIN_COUNTED: Duration = Duration::from_secs(120);
+pub(super) const MIN_COUNTED: Duration = Duration::from_secs(120);
 
 /// The writes that a member must have before it calls its keys complete.
 struct Debt {
@@ -66,7 +67,11 @@ impl Replication {
         let is_source =
             |node: &Node<u64>| node.config().kv.enabled && node.kv_completeness(now) == Completeness::Complete;
         if members.len() > 1 && members[at].node().config().kv.enabled && others().all(is_source) {
-            let writes = keys.last_writes().filter(|write| others().all(|node| keys.may_have_seen(node, *write)));
+            let kept: Vec<BTreeSet<Version>> = others().map(|node| keys.last_writes(node).collect()).collect();
+            let is_everywhere = |write: &Version| {
+                others().zip(&kept).all(|(node, kept)| kept.contains(write) && keys.may_have_seen(node, *write))
+            };
+            let writes = kept[0].iter().copied().filter(is_everywhere);
             self.debts[at] = Some(Debt { writes: writes.collect(), since: now });
         }
     }
@@ -101,7 +106,9 @@ impl Replication {
         let Some(debt) = self.debts[at].take_if(|_| node.kv_completeness(now) == Completeness::Complete) else {
             return;
         };
-        if now.since(debt.since) < MIN_PATIENCE && conditions.full.is_empty() {
+        // A partition that began before the pause can still lead to a suspicion after it.
+        let is_partitioned = node.members().suspects() == (node.members().live() - 1).max(1);
+        if now.since(debt.since) < MIN_PATIENCE && conditions.full.is_empty() && !is_partitioned {
             let missing = debt.writes.iter().find(|write| !keys.may_have_seen(node, **write));
             assert!(missing.is_none(), "m{at} calls its keys complete without {missing:?}");
         }

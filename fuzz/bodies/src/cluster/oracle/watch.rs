@@ -120,6 +120,7 @@ impl Watch {
 
         let Some(stored) = node.kv().key(scope, key) else { return };
         check_run(scene, &stored, conditions);
+        keys.check_ttl(scene, &stored, conditions);
         if let Some(deadline) = log.deadline().filter(|_| !conditions.has_skew) {
             let is_extended = stored.expires_in().is_none_or(|ttl| conditions.last_expiry(deadline) < now + ttl);
             assert!(!is_extended, "m{at} has extended the TTL of {stored:?}");
