@@ -29,8 +29,8 @@ PHRASES = {
 LICENCE_FILE = re.compile(r"(un)?licen[cs]e|copying|copyright|notice|authors", re.IGNORECASE)
 COMMENT = re.compile(r"(?:^[ \t]*//.*\n)+|^[ \t]*/\*[\s\S]*?\*/", re.MULTILINE)
 COPYRIGHT = re.compile(r"^[\s/*!]*(?:Copyright\b|©|SPDX-FileCopyrightText).*", re.MULTILINE)
-# Compiled code names its source files, for panics. Those of the standard library's crates are in /rust/deps.
-SOURCE_PATH = re.compile(rb"/(?:rust/deps|registry/src/[\w.-]+)/([\w-]+?)-(\d+\.\d+\.\d+[\w.+-]*)/src/")
+# Compiled code names its source files, for panics. Those of the standard library's crates are in /cargo/registry/HASH.
+SOURCE_PATH = re.compile(rb"/registry/(?:src/)?[\w.-]+/([\w-]+?)-(\d+\.\d+\.\d+[\w.+-]*)/src/")
 
 
 class Incomplete(Exception):

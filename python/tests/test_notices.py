@@ -44,6 +44,6 @@ class Notices(unittest.TestCase):
         program = b"\0.cargo/registry/src/index-1949/leaf-1.2.3/src/lib.rs\0"
         self.assertEqual(notices.check(text, program), 1)
         with self.assertRaisesRegex(notices.Incomplete, "addr2line 0.25.1"):
-            notices.check(text, program + b"/rust/deps/addr2line-0.25.1/src/lib.rs")
+            notices.check(text, program + b"/cargo/registry/25cdd57fae9f0462/addr2line-0.25.1/src/lib.rs")
         with self.assertRaisesRegex(notices.Incomplete, "names no crates"):
             notices.check(text, b"")
