@@ -27,7 +27,9 @@ impl Cluster {
     pub(super) fn admit(&mut self, last: usize) {
         let has = |bit: u8| self.variant >> bit & 1 == 1;
         let life = has(0).then_some(if has(1) { SHORT_LIFE } else { LONG_LIFE });
-        let (is_issued_late, rotates, contact) = (has(4), has(5), usize::from(has(6)).min(last - 1));
+        let is_issued_late = has(4);
+        let rotates = has(5);
+        let contact = usize::from(has(6)).min(last - 1);
 
         let mut invite = self.issue(life, 200);
         let change = match self.variant >> 2 & 3 {

@@ -64,7 +64,8 @@ impl Cluster {
             self.deliver(flight);
             return;
         }
-        let (sender, receiver) = (flight.sender, self.members[flight.to].node().identity());
+        let sender = flight.sender;
+        let receiver = self.members[flight.to].node().identity();
         let packet = self.attacker.has_rules().then(|| Packet::parse(&flight.bytes, flight.lane, sender, receiver));
         let mut is_accepted = false;
         for _ in 0..packet.flatten().map_or(1, |packet| self.attacker.copies_of(&packet)) {

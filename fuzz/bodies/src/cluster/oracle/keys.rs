@@ -184,7 +184,8 @@ impl Keys {
         let [version] = stored.versions()[..] else { return };
         let Some((name, index)) = self.places.get(&version) else { return };
         let writes = &self.logs[name].writes;
-        let (write, earlier) = (&writes[*index], &writes[..writes.len() - 1]);
+        let write = &writes[*index];
+        let earlier = &writes[..writes.len() - 1];
         let is_plain = |write: &Logged| matches!(write.change, Change::Set(_) | Change::Delete);
         let is_alone = writes.iter().all(is_plain) && earlier.iter().all(|write| !write.replaced_by.is_empty());
         let is_last = name.1 == stored.key() && *index == earlier.len();
