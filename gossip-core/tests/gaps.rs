@@ -147,6 +147,32 @@ fn a_member_with_a_disk_is_told_of_the_messages_that_expired_while_it_was_off() 
 }
 
 #[test]
+fn a_restart_does_not_hide_the_loss_of_a_senders_first_messages() {
+    let mut cluster = started(3);
+    during_long_cut(&mut cluster, |cluster| send(cluster, 2));
+    cluster.until(30, "the partition heals", |cluster| cluster.nodes.values().all(|node| node.members().live() == 3));
+    send(&mut cluster, 3);
+    let record = stop(&mut cluster, ABSENT);
+    cluster.run(FORGOTTEN);
+    start(&mut cluster, ABSENT, 2, Some(&record), WITNESS);
+    assert_eq!(gaps(&mut cluster), [(1, 2)]);
+}
+
+#[test]
+fn a_restart_does_not_make_a_loss_of_the_messages_from_before_the_join() {
+    let mut cluster = started(2);
+    send(&mut cluster, 2);
+    cluster.run(FORGOTTEN);
+    start(&mut cluster, ABSENT, 1, None, WITNESS);
+    cluster.run(2);
+    send(&mut cluster, 1);
+    let record = stop(&mut cluster, ABSENT);
+    cluster.run(FORGOTTEN);
+    start(&mut cluster, ABSENT, 2, Some(&record), WITNESS);
+    assert_eq!(gaps(&mut cluster), []);
+}
+
+#[test]
 fn missed_keys_and_queries_are_no_lost_messages() {
     let mut cluster = started(3);
     send(&mut cluster, 2);

@@ -75,6 +75,18 @@ impl SenderHead {
         }
     }
 
+    /// Lowers a restored baseline if the publisher began before the first message that this node had heard of. The
+    /// former run took that message for the first one, and so saved the earlier ones as accounted for.
+    pub(super) fn expect_earlier(&mut self, first: Published, expected_since: Millis) {
+        let is_missed = first.number < self.first.number && first.at >= expected_since;
+        let Some(baseline) = self.baseline.filter(|baseline| is_missed && first.number <= *baseline) else { return };
+        // Leave the received messages out of the report, unless that would hide a later loss.
+        if self.first.number <= baseline && self.missing_start(expected_since).is_none() {
+            self.cover(self.first.number, baseline);
+        }
+        self.baseline = Some(first.number - 1);
+    }
+
     pub(super) fn cover(&mut self, first: u64, last: u64) {
         let (low, high) = self.covered.unwrap_or((first, last));
         self.covered = Some((low.min(first), high.max(last)));

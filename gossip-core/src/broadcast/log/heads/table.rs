@@ -100,7 +100,9 @@ impl Heads {
 
         let before = hash(head);
         head.add(last, remote.quiet_through, expected_since);
-        head.add_first(Published { number: remote.first, at: clock(now).saturating_sub_unsigned(remote.first_age) });
+        let first = Published { number: remote.first, at: clock(now).saturating_sub_unsigned(remote.first_age) };
+        head.expect_earlier(first, expected_since);
+        head.add_first(first);
         let has_changed = hash(head) != before;
         self.revision += u64::from(has_changed);
     }
