@@ -193,6 +193,24 @@ fn a_message_that_waits_and_is_taken_back_is_not_delivered() {
 }
 
 #[test]
+fn a_message_that_waits_keeps_its_ttl_after_it_has_left_the_history() {
+    for (expires, is_delivered) in [(1000, false), (60_000, true)] {
+        let mut config = Config::lan();
+        config.broadcast.history_bytes = 64 << 10;
+        let mut cluster = linked(3, &config);
+        cluster.cut = |a, b| a == 2 || b == 2;
+        let origin = cluster.nodes[&1].identity();
+        let content = Content { hops: 1, topic: b"t", payload: b"x", ..Content::default() };
+        let order = Some(Order { previous: 1, after: &[] });
+
+        inject(&mut cluster, origin, 2, Body::Content(Content { order, expires, ..content }));
+        (3..1000).for_each(|sequence| inject(&mut cluster, origin, sequence, Body::Content(content)));
+        cluster.run(6);
+        assert_eq!(numbers(&cluster, 2).contains(&2), is_delivered, "with a TTL of {expires} ms");
+    }
+}
+
+#[test]
 fn lost_messages_are_reported_as_a_gap_except_to_late_joiners() {
     let mut config = Config::lan();
     config.broadcast.history = Duration::from_secs(30);

@@ -29,6 +29,8 @@ struct Buffered {
     /// The undelivered dependencies of this message.
     missing: SmallVec<ShortId, 1>,
     due: Instant,
+    /// The end of the message's TTL. The history may evict the message while it is buffered.
+    expires_at: Option<Instant>,
 }
 
 /// Buffers ordered messages until their dependencies have been delivered.
@@ -147,12 +149,13 @@ impl<P: Peer> Broadcast<P> {
         missing.extend(self.implicit_dependencies(cx, &message));
         missing.extend(after.filter(|id| !self.was_delivered(*id)));
         if missing.is_empty() {
-            return self.deliver_now(cx, message, short);
+            return self.deliver_now(cx, message, short, None);
         }
         sort(&mut missing);
         missing.dedup();
         let due = cx.now + cx.config.broadcast.ordered_wait;
-        self.order.hold(Buffered { message, short, missing, due });
+        let expires_at = self.log.history.expires_at(index);
+        self.order.hold(Buffered { message, short, missing, due, expires_at });
         while self.order.bytes > cx.config.broadcast.ordered_bytes {
             let Some((_, oldest)) = self.order.due.first().copied() else { break };
             self.skip_dependencies(cx, oldest);
@@ -189,8 +192,8 @@ impl<P: Peer> Broadcast<P> {
         self.order.waiting.contains_key(&id) || self.awaits_content(id)
     }
 
-    fn deliver_now(&mut self, cx: &mut Cx<'_, P>, message: Message, short: ShortId) {
-        self.deliver_unblocked(cx, message);
+    fn deliver_now(&mut self, cx: &mut Cx<'_, P>, message: Message, short: ShortId, expires_at: Option<Instant>) {
+        self.deliver_unblocked(cx, message, expires_at);
         self.release_dependents(cx, short);
     }
 
@@ -209,17 +212,17 @@ impl<P: Peer> Broadcast<P> {
                     self.order.hold(Buffered { missing, ..waiting });
                     continue;
                 }
-                self.deliver_unblocked(cx, waiting.message);
+                self.deliver_unblocked(cx, waiting.message, waiting.expires_at);
                 settled.push(waiting.short);
             }
         }
     }
 
-    fn deliver_unblocked(&mut self, cx: &mut Cx<'_, P>, message: Message) {
+    fn deliver_unblocked(&mut self, cx: &mut Cx<'_, P>, message: Message, expires_at: Option<Instant>) {
         self.log.record_ordered(message.id);
         // The message may have been replaced, cancelled or expired while it waited.
         let withdrawn = self.log.history.find(message.id).is_some_and(|index| self.log.history.get(index).is_none());
-        if withdrawn {
+        if withdrawn || expires_at.is_some_and(|at| at <= cx.now) {
             cx.stats.broadcast_withdrawn += 1;
         } else {
             self.deliver_if_subscribed(cx, message);
@@ -229,13 +232,13 @@ impl<P: Peer> Broadcast<P> {
     /// Delivers a message and its origin's earlier buffered messages, skipping their missing dependencies.
     fn skip_dependencies(&mut self, cx: &mut Cx<'_, P>, id: MessageId) {
         while let Some(first) = self.order.first_up_to(id) {
-            let Some(Buffered { message, short, .. }) = self.order.release(first) else { return };
+            let Some(Buffered { message, short, expires_at, .. }) = self.order.release(first) else { return };
             let previous = message.order().and_then(|(previous, _)| previous);
             let gap = previous.and_then(|previous| Some((previous, self.log.ordered_gap(first, previous)?)));
             if let Some((previous, last)) = gap {
                 report_gap(cx, first.origin(), last + 1, previous.sequence);
             }
-            self.deliver_now(cx, message, short);
+            self.deliver_now(cx, message, short, expires_at);
         }
     }
 
@@ -313,7 +316,13 @@ mod tests {
             let message =
                 Message::new(id, Class::Normal, &Content { topic: b"t", payload: b"p", ..Content::default() });
             let missing = SmallVec::from([ShortId(7)]);
-            order.hold(Buffered { message, short: ShortId(9), missing, due: Instant::from_micros(due) });
+            order.hold(Buffered {
+                message,
+                short: ShortId(9),
+                missing,
+                due: Instant::from_micros(due),
+                expires_at: None,
+            });
         }
         assert_eq!((order.due.len(), order.poll_timeout()), (1, Some(Instant::from_micros(2))));
         assert!(order.release(id).is_some());

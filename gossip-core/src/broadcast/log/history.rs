@@ -341,6 +341,14 @@ impl History {
         }
     }
 
+    /// Returns the end of a message's TTL, if it has one and its content is stored.
+    pub(crate) fn expires_at(&self, index: HistoryIndex) -> Option<Instant> {
+        match self.entry(index)?.held {
+            StoredMessage::Content(_, expires_at) => expires_at,
+            StoredMessage::Withdrawn { .. } | StoredMessage::LeftOut { .. } => None,
+        }
+    }
+
     pub(crate) fn class(&self, index: HistoryIndex) -> Option<Class> {
         self.entry(index).map(|kept| kept.held.class())
     }
