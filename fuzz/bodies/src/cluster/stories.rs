@@ -12,6 +12,9 @@ use crate::steps::{SEPARATOR, mutate_steps};
 /// Number of bytes after a step's kind and member. Most steps read fewer.
 const ARGUMENTS: usize = 10;
 const MAX_PLOTS: usize = 3;
+/// Nearly all tags of sections are below this, and most of their numbers are within this many bytes of their start.
+const MAX_TAG: usize = 80;
+const MAX_FIELD_OFFSET: usize = 12;
 
 /// The fuzzer's own mutator, which takes a buffer, a length and a maximum length.
 type Mutator = fn(&mut [u8], usize, usize) -> usize;
@@ -106,7 +109,11 @@ pub fn mutate_soak(buffer: &mut [u8], len: usize, seed: u32, mutate_bytes: Mutat
         // These calls begin with the size of a burst, and the soak repeats them anyway.
         story.arguments[0] = 0;
     }
-    story.add_soak();
+    if story.is_one_in(2) {
+        story.add_soak()
+    } else {
+        story.add_forged_soak()
+    }
     story.write_to(buffer)
 }
 
@@ -183,6 +190,25 @@ impl Story {
                 _ => self.add(*beat),
             }
         }
+    }
+
+    /// Repeats a section of the packets that a plot has caused, with another number in one field or another sender each
+    /// time. See `Cluster::resend` and `Edit::choose` for the meaning of the bytes.
+    fn add_forged_soak(&mut self) {
+        const ALONE: u8 = 3;
+        const IMPERSONATE: u8 = 7;
+        const ADD_TO_VARINT: u8 = 4;
+
+        self.add_plot();
+        let count = 1 + self.noise.below(2) as u8;
+        let variation = [self.byte() | 1, 1];
+        self.add_step(Step::Soak, count - 1, &variation);
+
+        let mut arguments = vec![self.noise.below(MAX_TAG) as u8];
+        arguments.extend(if self.is_one_in(4) { &[IMPERSONATE, 9, 0][..] } else { &[ALONE] });
+        arguments.extend([0, ADD_TO_VARINT, self.noise.below(MAX_FIELD_OFFSET) as u8, 1]);
+        self.add_step(Step::Resend, 0, &arguments);
+        self.add_wait(2, 8);
     }
 
     fn add(&mut self, beat: Beat) {
