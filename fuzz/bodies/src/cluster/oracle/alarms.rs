@@ -23,7 +23,8 @@ impl Alarms {
                 self.partitioned.insert(at);
             }
             Event::Diverged { lagging, known } => {
-                assert!((1..=known).contains(&lagging), "m{at} reports {event:?}");
+                // A member that is leaving may lag itself, but does not count as known.
+                assert!((1..=known + 1).contains(&lagging), "m{at} reports {event:?}");
                 self.diverged.insert(at);
             }
             Event::Healed { .. } => self.partitioned.remove(at),

@@ -158,7 +158,9 @@ impl Conditions {
         if self.network == Network::Flawless {
             self.flawless_until = scene.now;
         }
-        if scene.node.has_refused_keys() {
+        // A node does not report the keys that it had dropped with their owner, and now has no room to take back.
+        let has_refused_again = scene.node.stats().kv_dropped > 0 && self.may_have_forgotten(scene);
+        if scene.node.has_refused_keys() || has_refused_again {
             self.full.insert(scene.at);
         }
     }

@@ -274,6 +274,9 @@ impl KeyLog {
         winner: Option<Payload>,
         conditions: &Conditions,
     ) -> Progress {
+        if conditions.has_renewal_without_room && self.writes.iter().any(Logged::is_ephemeral) {
+            return Ok(());
+        }
         let last = self.writes.last().expect("a logged key has a write");
         let has_ended = |write: &Logged| write.may_have_ended(scene.now, conditions);
         let is_last_certain =

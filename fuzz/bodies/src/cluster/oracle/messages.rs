@@ -22,6 +22,8 @@ const MAX_SMALL_LEN: usize = 100;
 /// While fewer messages and bytes than this have been published, no member has had to evict any.
 const MAX_CACHED_MESSAGES: usize = 64;
 const MAX_CACHED_BYTES: usize = 32 << 10;
+/// Number of publishers whose heads fit into the smallest memory budget.
+const MIN_HEADS: usize = 4;
 
 /// The arguments of a call that published a message.
 #[derive(Clone, Debug)]
@@ -169,9 +171,7 @@ impl Messages {
             // A message counts as received while it waits for its payload or for its predecessors.
             let Publication { payload, is_ordered, .. } = message.publication;
             let may_have_waited = is_ordered || payload.len > MAX_SMALL_LEN || self.selective.contains(at);
-            let is_unknown = former.has_begun_after(*id);
-            if !has_record || may_have_waited || is_unknown || former.delivered.contains(id) || former.has_reported(*id)
-            {
+            if !has_record || may_have_waited || former.delivered.contains(id) || former.has_reported(*id) {
                 message.audience.remove(at);
             }
             message.outsiders.remove(at);
@@ -249,6 +249,7 @@ impl Messages {
         assert!(!has_expired, "m{at} delivers {id:?} after its TTL");
         if let Some(age) = node.broadcasts().age(id) {
             assert!(age <= now.since(*time) + MAX_AGE_ERROR, "m{at} overstates the age of {id:?} as {age:?}");
+            assert!(now <= conditions.last_expiry(*time + age), "m{at} understates the age of {id:?} as {age:?}");
         }
         let is_replaced = successor.is_some_and(|successor| {
             (self.has_delivered(at, successor) || forewarned.contains(at))
@@ -296,6 +297,12 @@ impl Messages {
             && self.receivers[at].delivered.range(earlier).next().is_none()
     }
 
+    /// Whether a member's budget may have made it forget the first and last messages of a publisher.
+    fn may_lack_heads(&self, node: &Node<u64>) -> bool {
+        let origins: BTreeSet<Identity> = self.log.keys().map(|id| origin(*id)).collect();
+        node.config().memory.is_some() && origins.len() > MIN_HEADS
+    }
+
     pub(super) fn check_settled(&self, running: &[Scene<'_>], conditions: &Conditions) -> Progress {
         for &scene in running.iter().filter(|scene| !conditions.lagged.contains(scene.at)) {
             let at = scene.at;
@@ -310,7 +317,7 @@ impl Messages {
                 }
                 let is_known = message.publisher.is_some() || running.iter().any(|it| self.has_delivered(it.at, *id));
                 let is_reported = receiver.has_reported(*id);
-                let may_be_silent = !is_known || self.may_precede_join(at, *id);
+                let may_be_silent = !is_known || self.may_precede_join(at, *id) || self.may_lack_heads(scene.node);
                 require!(is_reported || may_be_silent, "m{at} neither delivers {id:?} nor reports a gap: {message:?}");
                 let is_recoverable = !may_lose && !message.has_small_history && !message.publication.is_ordered;
                 require!(!is_recoverable, "m{at} has lost {id:?}, although its publisher has it: {message:?}");
@@ -328,14 +335,6 @@ impl Published {
 }
 
 impl Receiver {
-    /// Whether the first message that was delivered from this publisher is a later one. The member may then take that
-    /// to be the publisher's first.
-    fn has_begun_after(&self, id: MessageId) -> bool {
-        let mut delivered =
-            self.delivered.range(MessageId { sequence: 0, ..id }..=MessageId { sequence: u64::MAX, ..id });
-        delivered.next().is_some_and(|first| *first > id)
-    }
-
     fn has_reported(&self, id: MessageId) -> bool {
         self.gaps.iter().any(|(from, first, last)| *from == origin(id) && (*first..=*last).contains(&id.sequence))
     }
