@@ -37,6 +37,8 @@ pub(super) enum Ending {
     Exclude,
     /// A newcomer with an invite replaces the last member.
     Admit,
+    /// A process with the id of the second member replaces the last one.
+    Namesake,
 }
 
 /// The last write and message of a run, unless the node has rejected them.
@@ -50,7 +52,7 @@ struct News {
 impl Ending {
     pub(super) const ALL: [Self; 8] = {
         use Ending::*;
-        [Confirm, Crash, Leave, Exclude, Confirm, Confirm, Leave, Admit]
+        [Confirm, Crash, Leave, Exclude, Confirm, Namesake, Leave, Admit]
     };
 }
 
@@ -67,6 +69,7 @@ impl Cluster {
             Ending::Leave if last > 0 && !self.has_rate_limit() => self.leave(last),
             Ending::Exclude if last > 0 && self.can_exclude() => self.exclude(last),
             Ending::Admit if last > 0 && self.can_admit() => return self.admit(last),
+            Ending::Namesake if last > 1 && !self.security.signs() => return self.start_namesake(last),
             _ => self.confirm(),
         }
         self.await_settled();

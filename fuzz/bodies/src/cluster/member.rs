@@ -46,6 +46,8 @@ pub(super) struct Seen {
     pub(super) has_last_message: bool,
     /// The publisher of the latest gap, and the last sequence number in it.
     pub(super) gap: Option<(Identity, u64)>,
+    /// The winning and the losing generation in the latest conflict of ids.
+    pub(super) conflict: Option<[u64; 2]>,
     pub(super) has_left: bool,
     pub(super) has_merge_function: bool,
 }
@@ -175,6 +177,7 @@ impl Member {
                     _ = (message.key(), message.payload_bytes());
                 }
                 Event::Gap { origin, last, .. } => seen.gap = Some((*origin, *last)),
+                Event::Namesake { winner, loser, .. } => seen.conflict = Some([winner.generation, loser.generation]),
                 Event::Left => seen.has_left = true,
                 Event::Access => _ = node.take_newly_expelled(),
                 _ => (),

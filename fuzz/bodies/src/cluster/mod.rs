@@ -13,6 +13,7 @@ mod faults;
 mod keys;
 mod member;
 mod messages;
+mod namesake;
 mod network;
 mod oracle;
 mod packet;

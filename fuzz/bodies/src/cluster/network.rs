@@ -22,6 +22,8 @@ use crate::network::START;
 /// The work that an input may cause, in turns of a member. A packet counts as one more turn for each `TURN_BYTES`.
 pub(super) const FUEL: isize = 3000;
 const TURN_BYTES: usize = 1024;
+/// Number of members whose applications keep views.
+const VIEWERS: usize = 2;
 /// Time in which the members join and link up before the first step.
 const JOIN_TIME: Duration = Duration::from_millis(400);
 /// Honest members wait until all have joined, which takes two seconds with invites.
@@ -151,7 +153,7 @@ impl Cluster {
         self.members.iter().for_each(|member| member.subject.check_limits());
         if let Some(oracle) = &mut self.oracle {
             oracle.check_step(self.now, &self.members);
-            self.members[0].check_views(self.now);
+            self.members.iter_mut().take(VIEWERS).for_each(|member| member.check_views(self.now));
         }
     }
 

@@ -140,6 +140,10 @@ impl Recorded {
         packet.sections = sections(&Model::Ack(Probe { number: 0, fingerprint: 0 }), packet.sender);
         packet.sections.extend(sections(&content, packet.sender));
         packet.is_full |= input.flag();
+        if input.flag() {
+            // An attacker without a key can always send plaintext.
+            packet.seal = None;
+        }
         flight.bytes = packet.encode(flight.lane, *receiver);
     }
 }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use gossip_core::{Identity, NodeId};
+use gossip_core::{Identity, Node, NodeId};
 
 use super::member::{Disk, Member, Start};
 use super::network::Cluster;
-use super::oracle::{check_restored, check_restored_ttls};
+use super::oracle::{Scene, check_restored, check_restored_ttls};
 use crate::input::Input;
 use crate::snapshot::mutate;
 
@@ -103,10 +103,14 @@ impl Cluster {
     /// Compares a member's keys with those of the process that is about to replace it.
     fn check_restart(&mut self, at: usize, successor: &Member) {
         let has_skew = self.oracle().conditions.has_skew;
+        let scene = Scene { now: self.now, at, node: self.members[at].node() };
+        let may_have_forgotten = self.oracle().conditions.may_have_forgotten(scene);
         let former = &mut self.members[at].subject;
         // Opening the store brings its clock up to date.
         former.run(|node| _ = node.kv_mut(self.now));
         check_restored(former.node(), successor.node(), has_skew);
+        let is_in_minority = [former.node(), successor.node()].map(Node::is_in_minority);
+        assert!(is_in_minority != [true, false] || may_have_forgotten, "a restart ends the minority of m{at}");
         if !has_skew {
             check_restored_ttls(former.node(), successor.node());
         }

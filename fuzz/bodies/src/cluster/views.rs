@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 
 use gossip_core::kv::{Scope, StoredKey, Version};
-use gossip_core::watch::{KeyUpdate, KeyView, MemberStateView};
-use gossip_core::{Bytes, Event, Node};
+use gossip_core::watch::{KeyUpdate, KeyView, MemberState, MemberStateUpdate, MemberStateView};
+use gossip_core::{Bytes, Event, Node, NodeId};
 
 const PREFIX: &[u8] = b"a";
 
 /// The views share buffers with the node, so they count as its memory.
 pub(super) struct Views {
     states: MemberStateView<u64>,
+    /// The members according to the updates of `states`.
+    updated: BTreeMap<NodeId, MemberState<u64>>,
     shared: KeyView,
     /// The shared values under the prefix, according to the updates of `shared`.
     values: BTreeMap<Vec<u8>, Bytes>,
@@ -23,7 +25,7 @@ fn content<'a>(stored: StoredKey<'a>) -> (&'a [u8], &'a [u8]) {
 impl Views {
     pub(super) fn new() -> Self {
         let shared = KeyView::new(Some(Scope::Shared), PREFIX);
-        Self { states: MemberStateView::new(PREFIX), shared, values: BTreeMap::new() }
+        Self { states: MemberStateView::new(PREFIX), updated: BTreeMap::new(), shared, values: BTreeMap::new() }
     }
 
     pub(super) fn handle_event(&mut self, event: &Event<u64>) {
@@ -44,7 +46,17 @@ impl Views {
         let is_same = viewed.eq(kv.keys(Some(Scope::Shared), PREFIX).map(content));
         assert!(is_same, "a view of the shared keys differs from the store: {:?}", self.values.keys());
 
-        self.states.refresh(node);
+        for update in self.states.refresh(node) {
+            match update {
+                MemberStateUpdate::Up(state) | MemberStateUpdate::Changed(state) => {
+                    self.updated.insert(state.member.id, state)
+                }
+                MemberStateUpdate::Down(state) | MemberStateUpdate::Left(state) => {
+                    self.updated.remove(&state.member.id)
+                }
+            };
+        }
+        assert!(self.states.states().eq(self.updated.values()), "the updates do not describe the view of the members");
         for state in self.states.states() {
             let is_live = node.members().get(state.member.id).is_some_and(|row| row.status.is_live());
             let viewed = state.keys.iter().map(|entry| (&entry.key[..], &entry.value[..]));

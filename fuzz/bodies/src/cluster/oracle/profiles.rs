@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gossip_core::watch::MemberView;
-use gossip_core::{Event, Identity, MemberChange, NodeId};
+use gossip_core::watch::{LiveMember, MemberUpdate, MemberView};
+use gossip_core::{Event, Identity, MemberChange, Members, NodeId, Status};
 
 use super::{Conditions, Scene};
 use crate::cluster::setup::MAX_MEMBERS;
@@ -21,9 +21,32 @@ struct Observer {
     versions: BTreeMap<Identity, usize>,
     /// A copy of the live members that is updated incrementally.
     view: MemberView<u64>,
+    /// The live members according to the updates of `view`.
+    updated: BTreeMap<NodeId, LiveMember<u64>>,
     revision: Option<u64>,
     /// The metadata of the live peers at the last step, without the peers that an event has named since.
     unchanged: BTreeMap<NodeId, Vec<u8>>,
+}
+
+impl Observer {
+    fn refresh(&mut self, members: &Members<'_, u64>) {
+        for update in self.view.refresh(members) {
+            let status = |member: &LiveMember<u64>| members.get(member.id).map(|row| row.status);
+            let is_right = match &update {
+                MemberUpdate::Up(member) => self.updated.insert(member.id, member.clone()).is_none(),
+                MemberUpdate::Changed(member) => {
+                    self.updated.insert(member.id, member.clone()).is_some_and(|old| old != *member)
+                }
+                MemberUpdate::Down(member) => {
+                    self.updated.remove(&member.id).is_some() && status(member) != Some(Status::Left)
+                }
+                MemberUpdate::Left(member) => {
+                    self.updated.remove(&member.id).is_some() && status(member) != Some(Status::Down)
+                }
+            };
+            assert!(is_right, "a view reports {update:?}");
+        }
+    }
 }
 
 impl Profiles {
@@ -60,19 +83,20 @@ impl Profiles {
             let newer = history.iter().position(|metadata| metadata == row.metadata);
             *version += newer.unwrap_or_else(|| panic!("m{at} shows outdated or invented metadata in {row:?}"));
         }
-        observer.view.refresh(&members);
+        observer.refresh(&members);
     }
 
     /// Checks that events have announced new metadata, and that the incremental view of the members equals a new one.
     pub(super) fn check_view(&mut self, Scene { at, node, .. }: Scene<'_>, conditions: &Conditions) {
         let members = node.members();
-        let Observer { view, unchanged, .. } = &mut self.observers[at];
+        self.observers[at].refresh(&members);
+        let Observer { view, unchanged, updated, .. } = &mut self.observers[at];
+        assert!(view.members().eq(updated.values()), "the updates of m{at} do not describe its view");
         for row in members.iter().skip(1).filter(|row| row.status.is_live()) {
             let is_same = unchanged.insert(row.id, row.metadata.to_vec()).is_none_or(|before| before == row.metadata);
             assert!(is_same || conditions.lagged.contains(at), "m{at} has no event for the metadata of {row:?}");
         }
 
-        view.refresh(&members);
         let mut fresh = MemberView::new();
         fresh.refresh(&members);
         for member in fresh.members() {

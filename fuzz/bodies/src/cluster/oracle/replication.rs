@@ -49,6 +49,15 @@ impl Replication {
             Quorum::All if stores == members.len() => majority.max(node.members().live() - 1),
             Quorum::All | Quorum::Majority => majority,
         };
+        let wanted = node.kv().acks(version).expect("an awaited write").wanted();
+        let most = match quorum {
+            Quorum::Count(count) => count,
+            _ if conditions.has_departure => usize::MAX,
+            Quorum::Majority => members.len() / 2,
+            Quorum::All => members.len() - 1,
+        };
+        assert!((needed..=most).contains(&wanted), "m{at} wants {wanted} acknowledgements for {quorum:?}");
+
         self.handle_forget(at, version);
         self.awaited[at].push((version, needed));
     }
