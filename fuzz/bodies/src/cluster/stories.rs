@@ -110,9 +110,9 @@ pub fn mutate_soak(buffer: &mut [u8], len: usize, seed: u32, mutate_bytes: Mutat
         story.arguments[0] = 0;
     }
     if story.is_one_in(2) {
-        story.add_soak()
+        story.add_soak();
     } else {
-        story.add_forged_soak()
+        story.add_forged_soak();
     }
     story.write_to(buffer)
 }
