@@ -83,8 +83,13 @@ fn a_worker_that_turns_bad_is_avoided_and_comes_back_when_mended() {
         assert!(submitters.iter().all(|at| cluster.score(*at, worker).value > 0.9));
 
         cluster.wrong.insert(worker);
-        let wrong = cluster.batch(&submitters, 60 * members, 50 * MS, &Needs::default())[&worker];
-        assert!(submitters.iter().all(|at| cluster.score(*at, worker).is_avoided));
+        let turned = cluster.world.now();
+        let mut wrong = 0;
+        // A submitter needs wrong results of its own, and a worker with a falling score rarely wins its tasks.
+        while !submitters.iter().all(|at| cluster.score(*at, worker).is_avoided) {
+            assert!(cluster.world.now() < turned + 600 * S, "not avoided after {wrong} wrong results");
+            wrong += cluster.batch(&submitters, 60 * members, 50 * MS, &Needs::default()).remove(&worker).unwrap_or(0);
+        }
 
         cluster.wrong.clear();
         let recovered = cluster.world.now();
