@@ -4,8 +4,8 @@
 #     --json    prints a JSON object for each target
 #     --fresh   begins with random inputs, and ignores the corpora
 # FUZZ_JOBS processes run side by side, by default one for each processor.
-# Exit codes: 0, nothing was found. 1, a target crashed, hung, did not build or tried no new input. 2, wrong usage.
-# 3, a tool is missing. 130, it was interrupted.
+# Exit codes: 0, nothing was found. 1, a target crashed, hung, did not build, has a damaged corpus or tried no new input.
+# 2, wrong usage. 3, a tool is missing. 130, it was interrupted.
 # Findings are in fuzz/artifacts. Logs and new inputs are in fuzz/found. Neither folder is committed.
 # shellcheck disable=SC2329 # xargs calls the exported functions.
 set -euo pipefail
@@ -78,6 +78,7 @@ fuzz() {
         supervise $! "$log" && break
         finding=$(sed -n 's/.*Test unit written to //p' "$log" | tail -n 1)
         note_finding "$target" "${finding:-$log}" "$log" $((ticks / ticks_per_second))
+        shorten "$target" "$finding"
     done
 }
 
@@ -102,23 +103,29 @@ supervise() {
     wait "$1" 2> /dev/null
 }
 
-# Shortens the input of a finding, and lists it with its cause. Takes the target, the input, the log and the time.
+# Lists a finding with its cause. Takes the target, the input, the log and the time.
 note_finding() {
-    local cause limit
+    local cause known
     # The finding will be moved there.
     mkdir -p "fuzz/corpus/$1"
     # If it is one of the inputs, it would end the next start too.
-    find "$(inputs "$1")" -type f -size "$(wc -c < "$2" | tr -d ' ')c" -exec cmp -s "$2" {} \; -delete
+    known=$(find "$(inputs "$1")" -type f -size "$(wc -c < "$2" | tr -d ' ')c" -exec cmp -s "$2" {} \; -print -delete)
+    known=${known##*/}
     cause=$(grep -a -m 1 -A 1 'panicked at' "$3" | tr '\n' ' ' || grep -a -m 1 'ERROR: libFuzzer' "$3" || echo 'it died')
     cause=${cause#*panicked at }
-    if [[ $2 == */crash-* ]]; then
-        # libFuzzer's own limit counts for each step. The last result stays if the time ends the search.
-        command -v timeout > /dev/null && limit=(timeout 15) || limit=(env)
-        "${limit[@]}" "$programs/$1" -minimize_crash=1 -max_total_time=2 -exact_artifact_path="$2.short" "$2" \
-            > /dev/null 2>&1 || true
-        [ ! -f "$2.short" ] || mv "$2.short" "$2"
-    fi
-    printf '%s: after %d s: %s\n' "$2" "$4" "${cause:0:300}" | tee -a "$logs/$1.findings" >&2
+    printf '%s: %safter %d s: %s\n' "$2" "${known:+the input $known, }" "$4" "${cause:0:300}" |
+        tee -a "$logs/$1.findings" >&2
+}
+
+# Writes a shorter input that also crashes next to a finding. Takes the target and the finding.
+shorten() {
+    local limit=(env)
+    [[ $2 == */crash-* && ! -f $2.short ]] || return 0
+    printf 'shortening it to %s.short\n' "$2" >&2
+    # libFuzzer's own limit counts for each step. The last result stays if the time ends the search.
+    ! command -v timeout > /dev/null || limit=(timeout --foreground 15)
+    RUST_BACKTRACE=0 "${limit[@]}" "$programs/$1" -minimize_crash=1 -max_total_time=2 -exact_artifact_path="$2.short" "$2" \
+        > /dev/null 2>&1 || true
 }
 
 # Prints the figures of a target from its logs: all executions, those after the replay, their number per second in one
@@ -179,7 +186,7 @@ done
 # Some targets get a second process, so that no processor idles in the last round.
 processes=$(((${#built[@]} + jobs - 1) / jobs * jobs))
 printf '%d targets, about %d s plus the replays\n' "${#built[@]}" $((processes * seconds / jobs)) >&2
-export -f choose_options flags_of fuzz inputs note_finding supervise
+export -f choose_options flags_of fuzz inputs note_finding shorten supervise
 export fresh logs max_findings programs seconds tick ticks_per_second
 for ((number = 0; number < processes; number++)); do
     printf '%s %d\n' "${built[number % ${#built[@]}]}" "$number"

@@ -54,8 +54,15 @@ unpack_file() {
     mkdir -p "$2"
     # A new target has no corpus yet.
     [ -s "$1" ] || return 0
-    damaged=$(LC_ALL=C awk '!/^[A-Za-z0-9_][A-Za-z0-9_.-]* [0-9a-f]*$/ || length($2) % 2 { print NR; exit }' "$1")
-    [ -z "$damaged" ] || fail 1 "$1:$damaged: expected a name and bytes in hex"
+    damaged=$(LC_ALL=C awk '
+        function report(cause) { print NR ": " cause; exit }
+        /\r$/ { report("the line ends with CRLF instead of LF") }
+        !NF { report("the line is blank") }
+        !/^[A-Za-z0-9_][A-Za-z0-9_.-]* [0-9a-f]*$/ || length($2) % 2 {
+            report("expected a name and bytes in hex: one space, then pairs of lowercase digits up to the end of the line")
+        }
+        seen[$1]++ { report("an earlier line has the same name") }' "$1")
+    [ -z "$damaged" ] || fail 1 "$1:$damaged"
 
     # The versions of awk differ about backslashes, so tr writes them.
     while read -r name escapes; do

@@ -28,16 +28,19 @@ pack() {
 minimise() {
     local found=fuzz/found/$1 kept=fuzz/found/$1.kept options
     rm -rf "$kept"
-    mkdir -p "$found"
+    mkdir -p "$found" "fuzz/artifacts/$1"
     # cargo-fuzz leaves its inputs among the findings.
     move_unnamed "fuzz/corpus/$1" "$found"
     unpack "$1" "$kept"
     move_unnamed "$kept" "$found"
 
     choose_options "$1"
-    "$programs/$1" "${options[@]}" -set_cover_merge=1 -use_counters=0 -artifact_prefix="$found." \
+    "$programs/$1" "${options[@]}" -set_cover_merge=1 -use_counters=0 -artifact_prefix="fuzz/artifacts/$1/" \
         "$kept" "$found" > "$found.merge.log" 2>&1 ||
         fail 1 "the merge of $1 failed, and its corpus is unchanged: see $found.merge.log"
+    # libFuzzer skips an input that crashes or hangs, and succeeds.
+    ! grep -a 'Test unit written to' "$found.merge.log" | grep -av slow-unit >&2 ||
+        fail 1 "inputs of $1 fail, so its corpus is unchanged: see $found.merge.log"
 
     pack "$1" "$kept" > "$kept.hex"
     mv "$kept.hex" "fuzz/corpus/$1.hex"
@@ -52,4 +55,5 @@ for target in "${targets[@]}"; do
 done
 export -f choose_options fail flags_of minimise move_unnamed pack unpack unpack_file
 export programs
-printf '%s\n' "${targets[@]}" | xargs -P "$(getconf _NPROCESSORS_ONLN)" -n 1 "$BASH" -o pipefail -ec 'minimise "$@"' minimise
+printf '%s\n' "${targets[@]}" | xargs -P "${FUZZ_JOBS:-$(getconf _NPROCESSORS_ONLN)}" -n 1 \
+    "$BASH" -o pipefail -ec 'minimise "$@"' minimise || exit 1
