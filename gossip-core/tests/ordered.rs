@@ -211,6 +211,20 @@ fn a_message_that_waits_keeps_its_ttl_after_it_has_left_the_history() {
 }
 
 #[test]
+fn a_message_that_waits_is_replaced_by_a_later_generation_with_the_same_key() {
+    for (key, expected) in [(b"k", &[1][..]), (b"l", &[1, 2])] {
+        let mut cluster = linked(2, &Config::lan());
+        let content = Content { hops: 1, topic: b"t", payload: b"x", key: b"k", ..Content::default() };
+        let order = Some(Order { previous: 1, after: &[] });
+
+        inject(&mut cluster, Identity::new(id(9), 1), 2, Body::Content(Content { order, ..content }));
+        inject(&mut cluster, Identity::new(id(9), 2), 1, Body::Content(Content { key, ..content }));
+        cluster.run(30);
+        assert_eq!(numbers(&cluster, 2), expected);
+    }
+}
+
+#[test]
 fn lost_messages_are_reported_as_a_gap_except_to_late_joiners() {
     let mut config = Config::lan();
     config.broadcast.history = Duration::from_secs(30);

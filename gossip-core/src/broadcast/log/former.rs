@@ -67,15 +67,24 @@ impl Log {
         Some(latest)
     }
 
-    /// Whether a message has a replacement key, and a later generation of its origin has published a message with the
-    /// same topic and key.
-    pub(super) fn is_replaced_by_later_generation(&self, held: &StoredMessage) -> bool {
-        let StoredMessage::Content(message, _) = held else { return false };
-        let Some(key) = message.key() else { return false };
-        let Some(latest) = self.origins.get(&message.id.origin) else { return false };
-        latest.records_after(message.id.generation).any(|later| {
-            self.history.has_message_with_key(Identity::new(message.id.origin, later.generation), message.topic(), key)
-        })
+    /// Applies a new message's replacement key to the other generations of its origin. Of two messages with the same
+    /// topic and key, that of the earlier generation is withdrawn. Returns the entry to store for the new message.
+    pub(crate) fn replace_across_generations(&mut self, held: StoredMessage) -> StoredMessage {
+        let StoredMessage::Content(message, _) = &held else { return held };
+        let id = message.id;
+        let Some((key, latest)) = message.key().and_then(|key| Some((key, self.origins.get(&id.origin)?))) else {
+            return held;
+        };
+        for generation in
+            latest.records().map(|record| record.generation).filter(|generation| *generation != id.generation)
+        {
+            match self.history.find_key(Identity::new(id.origin, generation), message.topic(), key) {
+                Some(index) if generation < id.generation => _ = self.history.withdraw(index),
+                Some(_) => return StoredMessage::Withdrawn { id, class: held.class(), back: 0 },
+                None => (),
+            }
+        }
+        held
     }
 
     /// Drops the records of publishers' earlier generations that have no messages in the history and have been idle for

@@ -139,7 +139,7 @@ impl History {
     /// Whether a stored message cancels or replaces `older`.
     pub(super) fn supersedes(&self, older: &Message) -> bool {
         self.superseded_by(self.cancellation_hash(older.id)).is_some()
-            || older.key().is_some_and(|key| self.has_message_with_key(older.id.origin(), older.topic(), key))
+            || older.key().is_some_and(|key| self.find_key(older.id.origin(), older.topic(), key).is_some())
     }
 
     /// Adds a message, which must not be in the history already.
@@ -223,9 +223,9 @@ impl History {
         self.hasher.hash((origin, topic, key)).max(1)
     }
 
-    /// Whether the history contains a message with this origin, topic and key.
-    pub(crate) fn has_message_with_key(&self, origin: Identity, topic: &[u8], key: &[u8]) -> bool {
-        self.superseded_by(self.hash_of_key(origin, topic, key)).is_some()
+    /// Returns the newest message with this origin, topic and key.
+    pub(super) fn find_key(&self, origin: Identity, topic: &[u8], key: &[u8]) -> Option<HistoryIndex> {
+        self.superseded_by(self.hash_of_key(origin, topic, key))
     }
 
     /// Returns the `supersedes` hash for a cancellation of `id`.

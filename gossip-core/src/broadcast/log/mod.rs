@@ -192,13 +192,11 @@ impl Log {
         now: Instant,
         retention: &Retention,
         incoming: &Incoming,
-        mut held: StoredMessage,
+        held: StoredMessage,
     ) -> Option<Accepted> {
         let Incoming { is_from_member: known, origin: origin_short, age, late, give_up_after } = *incoming;
         let MessageId { origin: id, generation, sequence } = held.id();
-        if self.is_replaced_by_later_generation(&held) {
-            held = StoredMessage::Withdrawn { id: held.id(), class: held.class(), back: 0 };
-        }
+        let held = self.replace_across_generations(held);
 
         let origin = self.origin(now, retention, known, Identity::new(id, generation))?;
         if origin.contains(sequence) {
@@ -282,7 +280,7 @@ impl Log {
     pub(crate) fn is_after_its_successor(&self, id: MessageId) -> bool {
         let Some(latest) = self.origins.get(&id.origin) else { return false };
         latest.record(id.generation).is_some_and(|origin| origin.last_ordered > id.sequence)
-            || latest.records_after(id.generation).any(|later| later.last_ordered > 0)
+            || latest.records().any(|other| other.generation > id.generation && other.last_ordered > 0)
     }
 
     /// Returns the missing sequence numbers between the last delivered ordered message and `id`.

@@ -137,9 +137,9 @@ impl Origin {
         self.former.iter_mut().find(|record| record.generation == generation)
     }
 
-    /// Returns the records of all generations later than `generation`.
-    pub(super) fn records_after(&self, generation: u64) -> impl Iterator<Item = &Self> {
-        self.former.iter().chain([self]).filter(move |record| record.generation > generation)
+    /// Returns the records of all generations, oldest first.
+    pub(super) fn records(&self) -> impl Iterator<Item = &Self> {
+        self.former.iter().chain([self])
     }
 
     /// Permanently drops the record of one of the publisher's earlier generations. Returns the range of messages still

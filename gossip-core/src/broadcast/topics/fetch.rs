@@ -214,7 +214,7 @@ impl<P: Peer> Broadcast<P> {
         if !wanted {
             return false;
         }
-        let held = StoredMessage::new(cx.now, id, wire.class, &wire.body);
+        let held = self.log.replace_across_generations(StoredMessage::new(cx.now, id, wire.class, &wire.body));
         cx.stats.broadcast_displaced += u64::from(self.log.history.fill(index, held));
         self.fetches.open.remove(&id);
         if let Some((flight, slot)) = self.flights.get_mut(index).zip(slot) {
