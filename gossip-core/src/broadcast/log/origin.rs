@@ -83,6 +83,8 @@ pub(crate) struct Origin {
     dropped: Option<(u64, Instant)>,
     /// Highest sequence number received.
     pub(crate) top: u64,
+    /// The highest sequence number that was given up without being received.
+    last_lost: u64,
     /// When a hole in the sequence was first detected, and the highest sequence number that the hole may cover.
     hole: Option<(Instant, u64)>,
     /// Whether any message from this generation was for the application rather than the key-value store.
@@ -115,6 +117,7 @@ impl Origin {
             late_start: None,
             dropped: None,
             top: 0,
+            last_lost: 0,
             hole: None,
             has_application_messages: false,
             former: Vec::new(),
@@ -226,8 +229,11 @@ impl Origin {
         given_up.or_else(|| self.missing(self.received_range()?.0.max(first), self.top).next())
     }
 
-    /// Returns the last sequence number of the contiguous run of messages that follows `after`.
+    /// Returns the last sequence number of the contiguous run of received messages that follows `after`.
     pub(super) fn complete_through(&self, after: u64) -> u64 {
+        if after < self.last_lost {
+            return after;
+        }
         self.missing(after.saturating_add(1), self.top).next().map_or(self.top, |missing| missing - 1).max(after)
     }
 
@@ -334,6 +340,7 @@ impl Origin {
         let first = missing.next()?;
         let (last, count) = missing.fold((first, 1), |(_, count), at| (at, count + 1));
         _ = self.window.give_up(last);
+        self.last_lost = self.last_lost.max(last);
         Some((first, last, count))
     }
 
@@ -344,12 +351,32 @@ impl Origin {
     /// Records a sequence number. Returns how many missing messages fell out of the window as a result.
     pub(crate) fn insert(&mut self, sequence: u64) -> u64 {
         self.top = self.top.max(sequence);
-        self.window.insert(sequence)
+        let overrun = self.window.insert(sequence);
+        if overrun > 0 {
+            self.last_lost = self.last_lost.max(sequence.saturating_sub(self.window.span));
+        }
+        overrun
     }
 
     /// Returns the sequence numbers from `first` to `last` that are missing and can still be received, in ascending
     /// order.
     pub(crate) fn missing(&self, first: u64, last: u64) -> impl Iterator<Item = u64> + '_ {
         self.window.missing(first, last)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_message_ends_a_run_of_received_ones() {
+        let mut origin = Origin::new(1, Instant::ZERO);
+        origin.begin(1);
+        for sequence in [1, 4, 5] {
+            origin.insert(sequence);
+        }
+        assert_eq!(origin.declare_lost(5), Some((2, 3, 2)));
+        assert_eq!([1, 3].map(|after| origin.complete_through(after)), [1, 5]);
     }
 }
