@@ -267,7 +267,7 @@ fn a_node_reads_what_the_golden_packets_say_of_keys() {
     assert_eq!(gossip_reconcile::Want::read(&body("kv_wants")).map(|wants| wants.len()), Ok(3));
     let mut session = gossip_reconcile::Session::new(0);
     session.poll_question(&index, &mut [0; 508]);
-    assert_eq!(session.handle_answer(&index, &body("kv_answer")), Ok(()));
+    assert_eq!(session.handle_answer(&index, &body("kv_answer")), Ok(true));
 }
 
 /// The decoder in `docs/internals/decoder` checks their meaning.

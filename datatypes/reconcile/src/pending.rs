@@ -34,10 +34,19 @@ pub(crate) struct PendingRanges {
     nonce: u16,
     /// A stack, which keeps the number of queued ranges small.
     waiting: Vec<PendingRange>,
-    open: Vec<(u16, Vec<PendingRange>)>,
+    open: Vec<OpenQuestion>,
     /// Maximum number of items in a range that the other side should list.
     most: u8,
     is_incomplete: bool,
+}
+
+/// A question that has no answer yet.
+#[derive(Debug)]
+struct OpenQuestion {
+    nonce: u16,
+    asked: Vec<PendingRange>,
+    /// Whether it must be sent again. It keeps its nonce, so that an answer which is only late still counts.
+    is_overdue: bool,
 }
 
 /// A range and the part of its list received so far.
@@ -74,12 +83,21 @@ impl PendingRanges {
 
     /// Asks about as many ranges as fit into one answer, or about a single one in a probe.
     pub(crate) fn next_question(&mut self, salt: u8, room: usize, is_probe: bool) -> Option<Question> {
+        let mut left = room.saturating_sub(5);
+        while let Some(at) = self.open.iter().position(|open| open.is_overdue) {
+            if self.open[at].asked.iter().map(PendingRange::bytes).sum::<usize>() <= left {
+                self.open[at].is_overdue = false;
+                return Some(self.open[at].to_question(salt, self.most));
+            }
+            self.open.remove(at).asked.into_iter().rev().for_each(|asked| self.push(asked));
+        }
+
         if self.open.len() == if is_probe { 1 } else { OPEN } || self.waiting.is_empty() {
             return None;
         }
         // A range takes at most 266 bytes.
         let most = if is_probe { 1 } else { (room / ANSWER).max(1) };
-        let (mut asked, mut left) = (Vec::new(), room.saturating_sub(5));
+        let mut asked = Vec::new();
         while let Some(bytes) =
             self.waiting.last().map(PendingRange::bytes).filter(|bytes| asked.len() < most && *bytes <= left)
         {
@@ -89,10 +107,9 @@ impl PendingRanges {
         if asked.is_empty() {
             return None;
         }
-        let asks = asked.iter().map(|asked| asked.ask.clone()).collect();
         self.nonce = self.nonce.wrapping_add(1);
-        self.open.push((self.nonce, asked));
-        Some(Question::Ranges { nonce: self.nonce, salt, most: self.most, asks })
+        self.open.push(OpenQuestion { nonce: self.nonce, asked, is_overdue: false });
+        self.open.last().map(|open| open.to_question(salt, self.most))
     }
 
     /// Returns the number of different parts in the ranges that were split. None if `nonce` is unknown.
@@ -104,9 +121,8 @@ impl PendingRanges {
         mut parts: Parts<'_>,
         found: &mut VecDeque<Found>,
     ) -> Result<Option<usize>, DecodeError> {
-        let Some(at) = self.open.iter().position(|(open, _)| *open == nonce) else { return Ok(None) };
-        let (_, asked) = self.open.swap_remove(at);
-        let mut asked = asked.into_iter();
+        let Some(at) = self.open.iter().position(|open| open.nonce == nonce) else { return Ok(None) };
+        let mut asked = self.open.swap_remove(at).asked.into_iter();
         let (mut result, mut different) = (Ok(()), 0);
         while let Some(next) = asked.as_slice().first().filter(|_| !parts.is_empty()) {
             match parts.next(&next.ask.range) {
@@ -138,8 +154,8 @@ impl PendingRanges {
     }
 
     pub(crate) fn retry(&mut self) {
-        for (_, asked) in core::mem::take(&mut self.open).into_iter().rev() {
-            asked.into_iter().rev().for_each(|asked| self.push(asked));
+        for open in &mut self.open {
+            open.is_overdue = true;
         }
     }
 
@@ -243,6 +259,13 @@ impl PendingRanges {
         }
         tags.sort_unstable();
         found.push_back(Found::Range { range, salt, tags });
+    }
+}
+
+impl OpenQuestion {
+    fn to_question(&self, salt: u8, most: u8) -> Question {
+        let asks = self.asked.iter().map(|asked| asked.ask.clone()).collect();
+        Question::Ranges { nonce: self.nonce, salt, most, asks }
     }
 }
 

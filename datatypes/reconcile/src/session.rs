@@ -134,11 +134,12 @@ impl Session {
         question.write(&mut to).ok().map(|()| to.len())
     }
 
-    /// Handles a response, ignoring it if it matches no outstanding request.
+    /// Handles a response, and returns whether it matches an outstanding request. Only such a response should reset a
+    /// backoff, because retransmissions cause duplicates.
     ///
     /// # Errors
     /// If the bytes are not a valid response. The valid part before the error may have been used.
-    pub fn handle_answer<K: AsRef<[u8]>>(&mut self, index: &Index<K>, answer: &[u8]) -> Result<(), DecodeError> {
+    pub fn handle_answer<K: AsRef<[u8]>>(&mut self, index: &Index<K>, answer: &[u8]) -> Result<bool, DecodeError> {
         match (Answer::decode(answer)?, &mut self.phase) {
             (Answer::Equal, Phase::Summary { .. }) => {
                 self.phase = Phase::Ranges;
@@ -150,21 +151,27 @@ impl Session {
                 self.handle_cells(index, state, 0, &cells);
             }
             #[cfg(feature = "fast")]
-            (Answer::Cells { state, from, cells }, Phase::Cells(_)) => self.handle_cells(index, state, from, &cells),
+            (Answer::Cells { state, from, cells }, Phase::Cells(known)) => {
+                let is_duplicate = known.state == Some(state) && (from as usize) < known.received();
+                self.handle_cells(index, state, from, &cells);
+                return Ok(!is_duplicate);
+            }
             #[cfg(not(feature = "fast"))]
             (Answer::Cells { from: 0, cells, .. }, Phase::Summary { .. }) => self.handle_sum(index, &cells),
             (Answer::Overview { estimate, part }, Phase::Summary { .. }) => self.choose(index, estimate, part),
             (Answer::Parts { nonce, parts }, Phase::Ranges) => {
-                self.ranges.handle_parts(index, self.salt, nonce, parts, &mut self.found)?;
+                return Ok(self.ranges.handle_parts(index, self.salt, nonce, parts, &mut self.found)?.is_some());
             }
             #[cfg(feature = "fast")]
             (Answer::Parts { nonce, parts }, Phase::Probe { found, .. }) => {
-                let different = self.ranges.handle_parts(index, self.salt, nonce, parts, found)?;
-                different.into_iter().for_each(|different| self.end_probe(different));
+                let Some(different) = self.ranges.handle_parts(index, self.salt, nonce, parts, found)? else {
+                    return Ok(false);
+                };
+                self.end_probe(different);
             }
-            _ => {}
+            _ => return Ok(false),
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Schedules all outstanding requests for retransmission.

@@ -1,7 +1,7 @@
 //! A comparison finds exactly the differences, for any sets and any loss, repetition or delay of messages.
 
 use crate::common::{CLEAN, Key, Network, Random, Set, compare, difference, index, index_with};
-use gossip_reconcile::Index;
+use gossip_reconcile::{DiffStrategy, Index, Session};
 use proptest::prelude::*;
 
 /// Keys with long and short common prefixes. A key may be a prefix of another.
@@ -97,4 +97,30 @@ proptest! {
         check(seed, CLEAN, &a, &b)?;
         check(seed, CLEAN, &b, &a)?;
     }
+}
+
+#[test]
+fn an_answer_that_arrives_after_a_retry_counts_once() {
+    let (a, b) = sets(1, 300, 300);
+    let (a, b) = (index(&a), index(&b));
+    let mut session = Session::new(1);
+    let mut buf = [0; 1200];
+    let mut answer_all = |session: &mut Session| {
+        let mut answers = Vec::new();
+        while let Some(len) = session.poll_question(&a, &mut buf) {
+            let question = buf[..len].to_vec();
+            let len = b.answer(&question, &mut buf).unwrap();
+            answers.push(buf[..len].to_vec());
+        }
+        answers
+    };
+
+    while !session.is_done() {
+        let late = answer_all(&mut session);
+        session.retry();
+        let repeated = answer_all(&mut session);
+        assert!(!late.is_empty() && late.iter().all(|answer| session.handle_answer(&a, answer) == Ok(true)));
+        assert!(repeated.iter().all(|answer| session.handle_answer(&a, answer) == Ok(false)));
+    }
+    assert_eq!(session.way(), Some(DiffStrategy::Ranges));
 }
