@@ -3,6 +3,7 @@
 #![cfg(feature = "kv")]
 
 use gossip_core::internal::NodeJournalExt as _;
+use gossip_core::kv::{KvError, Scope};
 use gossip_core::{Config, Status};
 
 use crate::cluster::{Cluster, id};
@@ -33,6 +34,23 @@ fn restart(cluster: &mut Cluster, at: u64, (snapshot, record): &Disk, hours_late
     recovery.snapshot(&mut [snapshot.clone()].into_iter()).unwrap();
     recovery.record(record).unwrap();
     _ = recovery.finish();
+}
+
+#[test]
+fn the_keys_of_a_missing_member_can_be_deleted_only_after_it_is_removed() {
+    let mut cluster = five_members();
+    let scope = Scope::Own(id(5));
+    cluster.with(5, |node, now| node.kv_mut(now).set(scope, b"k", b"v")).unwrap();
+    cluster.run(3);
+    let disks: Vec<Disk> = (1..=5).map(|at| crash_with_disk(&mut cluster, at)).collect();
+    restart(&mut cluster, 1, &disks[0], 0);
+
+    for seconds in [0, 12] {
+        cluster.run(seconds);
+        assert_eq!(cluster.with(1, |node, now| node.kv_mut(now).delete(scope, b"k")), Err(KvError::NotOwner));
+    }
+    cluster.with(1, |node, now| node.force_leave(now, id(5))).unwrap();
+    cluster.with(1, |node, now| node.kv_mut(now).delete(scope, b"k")).unwrap();
 }
 
 #[test]

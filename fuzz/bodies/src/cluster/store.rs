@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use gossip_core::Bytes;
 use gossip_core::aggregate::Contribution;
 use gossip_core::internal::NodeKeysExt as _;
 use gossip_core::kv::{Expect, KvError, KvMut, Quorum, Scope, Version, WriteOptions};
+use gossip_core::{Bytes, Status};
 
 use super::messages::burst;
 use super::network::Cluster;
@@ -131,6 +131,20 @@ impl Cluster {
             self.tell(at, |oracle, scene, _| oracle.keys.handle_write(scene, attempt, result));
         }
         result.ok()
+    }
+
+    /// Tries to delete a key whose owner is another member that has not left. The node must reject that.
+    pub(super) fn delete_foreign_key(&mut self, at: usize) {
+        let node = self.members[at].node();
+        let is_present = |id| node.members().get(id).is_some_and(|row| row.status != Status::Left);
+        let is_foreign = |scope| matches!(scope, Scope::Own(id) if id != node.identity().id && is_present(id));
+        let kv = node.kv();
+        let Some(stored) = kv.keys(None, b"").find(|stored| is_foreign(stored.scope())) else { return };
+
+        let (scope, key) = (stored.scope(), stored.key().to_vec());
+        let result = self.members[at].subject.run(|node| node.kv_mut(self.now).delete(scope, &key));
+        assert!(result.is_err(), "m{at} deletes a key of {scope:?}");
+        self.settle(at);
     }
 
     /// Asks how far replication has come, or contributes to an aggregate.

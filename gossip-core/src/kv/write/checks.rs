@@ -63,9 +63,12 @@ impl<P: Peer> KvMut<'_, P> {
         Ok(())
     }
 
-    /// Whether `member` has left the cluster, or is not in this node's member list.
+    /// Whether `member` has left the cluster, or is neither in this node's member list nor known from before its restart.
     pub(super) fn has_left_or_is_unknown(&self, member: crate::NodeId) -> bool {
-        self.cx.table.find(member).is_none_or(|index| self.cx.table.row(index).status == crate::Status::Left)
+        match self.cx.table.find(member) {
+            Some(index) => self.cx.table.row(index).status == crate::Status::Left,
+            None => !self.membership.is_former_member_missing(member),
+        }
     }
 
     /// Rejects an `update` of a member-owned key if this node signs the keys that it owns. Only plain values can carry

@@ -30,6 +30,12 @@ impl<P: Peer> Membership<P> {
         self.former.len_without_rows() > 0
     }
 
+    /// Whether a member from before the restart has neither been seen since nor left.
+    #[cfg(feature = "kv")]
+    pub(crate) fn is_former_member_missing(&self, id: NodeId) -> bool {
+        self.former.get(id).is_some_and(|former| former.status == Some(Status::Down))
+    }
+
     /// Handles the members known from before the restart: requests their records, reports them as down, or forgets
     /// them, whichever is due. Called once per probe interval.
     pub(in crate::membership) fn review_former_members(&mut self, cx: &mut Cx<'_, P>) {
