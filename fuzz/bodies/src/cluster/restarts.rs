@@ -33,7 +33,7 @@ impl Cluster {
             4 if !self.is_honest() => Data::Other(self.damage_disk(at, input)),
             2..=4 => Data::Current,
             5 => Data::Other(Disk::default()),
-            6 => Data::Other(self.members[input.below(self.members.len())].disk.clone()),
+            6 => Data::Other(self.copy_disk(at, input)),
             _ => Data::Other(self.members[at].disk.clone()),
         };
 
@@ -54,6 +54,13 @@ impl Cluster {
         if contact.is_some() && self.members[at].options.is_managed {
             self.expect_catch_up(at);
         }
+    }
+
+    /// Copies any member's disk. A disk is restored in full, so a member keeps its own if that may exceed its budget.
+    fn copy_disk(&self, at: usize, input: &mut Input<'_>) -> Disk {
+        let other = input.below(self.members.len());
+        let budget = |at: usize| self.members[at].options.budget.unwrap_or(usize::MAX);
+        self.members[if budget(other) <= budget(at) { other } else { at }].disk.clone()
     }
 
     fn damage_disk(&mut self, at: usize, input: &mut Input<'_>) -> Disk {

@@ -144,6 +144,11 @@ impl Keys {
         kept.filter_map(|(_, log)| Some(log.writes.last()?.version))
     }
 
+    /// Whether a node still has the key of a write, or its tombstone.
+    pub(super) fn is_kept(&self, node: &Node<u64>, version: Version) -> bool {
+        self.places.get(&version).is_some_and(|((scope, key), _)| !node.kv().versions(*scope, key).is_empty())
+    }
+
     /// Returns false only if a node has certainly not seen a write. One that was overwritten may leave no trace.
     pub(super) fn may_have_seen(&self, node: &Node<u64>, version: Version) -> bool {
         let Some((name @ (scope, key), index)) = self.places.get(&version) else { return true };

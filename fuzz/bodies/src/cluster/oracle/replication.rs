@@ -118,7 +118,10 @@ impl Replication {
         // A partition that began before the pause can still lead to a suspicion after it.
         let is_partitioned = node.members().suspects() == (node.members().live() - 1).max(1);
         if now.since(debt.since) < MIN_PATIENCE && conditions.full.is_empty() && !is_partitioned {
-            let missing = debt.writes.iter().find(|write| !keys.may_have_seen(node, **write));
+            // A full source may have dropped a tombstone since.
+            let others = members.iter().enumerate().filter(|(other, _)| *other != at);
+            let is_kept = |write: &Version| others.clone().all(|(_, other)| keys.is_kept(other.node(), *write));
+            let missing = debt.writes.iter().find(|write| !keys.may_have_seen(node, **write) && is_kept(write));
             assert!(missing.is_none(), "m{at} calls its keys complete without {missing:?}");
         }
     }
