@@ -53,8 +53,11 @@ impl<P: Peer> KvState<P> {
         packet: &mut Writer<'_>,
     ) -> Result<(), NoSpace> {
         let encoding = encoding_of(cx, key, item, *dot);
-        let expires = expires_in(item.expires, cx.now);
-        let part = Part { expires, total: encoding.bytes.len(), sum: encoding.sum, ..nothing(dot.writer, dot.counter) };
+        // Announce the state that will be served. Another checksum would restart the downloads that are in progress.
+        let served =
+            self.uploads.encodings.get(dot).filter(|cached| cached.is_in_transfer).map_or(&encoding, |it| &*it);
+        let expires = expires_in(served.expires, cx.now);
+        let part = Part { expires, total: served.bytes.len(), sum: served.sum, ..nothing(dot.writer, dot.counter) };
         packet.section(tag::KV_PART, |w| part.write(w))?;
         // Cache the encoding now, because the write may be superseded before the first request arrives.
         self.uploads.encodings.insert(encoding, cx.budget);
