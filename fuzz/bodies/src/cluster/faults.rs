@@ -129,10 +129,14 @@ impl Cluster {
     }
 
     fn report_fault(&mut self, at: usize, kind: u8) {
-        self.tell(at, |oracle, _, members| {
+        self.tell(at, |oracle, scene, members| {
             let conditions = &mut oracle.conditions;
             let has_relay = members.len() >= 3 && !members.iter().any(|member| member.options.is_minimal);
-            conditions.has_moved |= matches!(kind, 11 | 12);
+            if matches!(kind, 11 | 12) {
+                conditions.has_moved = true;
+                conditions.has_wrong_contacts |=
+                    members.iter().any(|member| !member.node().kv_completeness(scene.now).has_copy());
+            }
             match kind {
                 HEAL | 15 => return,
                 3 if conditions.is_calm() && has_relay && !conditions.is_cold => conditions.network = Network::OneCut,

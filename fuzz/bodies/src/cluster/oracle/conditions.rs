@@ -72,7 +72,7 @@ pub(in crate::cluster) struct Conditions {
     pub(in crate::cluster) has_departure: bool,
     /// Whether a member has changed its address.
     pub(in crate::cluster) has_moved: bool,
-    /// Whether a member was given contacts that do not exist.
+    /// Whether a member was given contacts that do not exist, or that moved before it had their keys.
     pub(in crate::cluster) has_wrong_contacts: bool,
     /// Whether a member has restarted without its latest data.
     pub(in crate::cluster) has_lost_disk: bool,

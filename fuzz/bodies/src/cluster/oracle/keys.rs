@@ -194,7 +194,10 @@ impl Keys {
         let is_plain = |write: &Logged| matches!(write.change, Change::Set(_) | Change::Delete);
         let is_alone = writes.iter().all(is_plain) && earlier.iter().all(|write| !write.replaced_by.is_empty());
         let is_last = name.1 == stored.key() && *index == earlier.len();
-        if !is_alone || !is_last || write.is_ephemeral() || conditions.has_skew {
+        // A write that overtakes the previous one looks concurrent with those before it, and may take their TTL. Only a
+        // member on which the key has not expired can correct that.
+        let may_inherit = earlier.len() > 1 && writes.iter().any(|write| write.may_have_ended(now, conditions));
+        if !is_alone || !is_last || may_inherit || write.is_ephemeral() || conditions.has_skew {
             return;
         }
         let is_right = match (write.ttl, stored.expires_in()) {
@@ -296,7 +299,11 @@ impl KeyLog {
 
         let effective = || self.writes.iter().filter(|write| write.is_effective);
         let kept = || effective().filter(|write| write.is_certain() && write.replaced_by.is_empty());
-        let is_replaced = |write: &Logged| write.replaced_by.iter().any(|later| self.writes[*later].is_certain());
+        // A full member may have evicted its tombstone, and reports nothing about a key that it rejects.
+        let may_be_unreported =
+            |write: &Logged| write.change.is_removal() && write.holders.union(conditions.full) == conditions.full;
+        let takes_effect = |write: &Logged| write.is_certain() && !may_be_unreported(write);
+        let is_replaced = |write: &Logged| write.replaced_by.iter().any(|later| takes_effect(&self.writes[*later]));
         let required = Reading::merge(kept().map(|write| write.change));
         let permitted = Reading::merge(effective().filter(|write| !is_replaced(write)).map(|write| write.change));
         require!(required.is_within(shown), "a write is lost");
@@ -305,7 +312,7 @@ impl KeyLog {
         let has_only_values = self.writes.iter().all(|write| matches!(write.change, Change::Set(_)));
         let needs_value = has_only_values && self.writes.iter().any(Logged::is_certain);
         require!(!needs_value || winner.is_some(), "a lost write has taken an earlier one with it");
-        if !self.writes.iter().all(Logged::is_certain) {
+        if !self.writes.iter().all(takes_effect) {
             return Ok(());
         }
 

@@ -17,6 +17,8 @@ pub(in crate::cluster) const JOIN_MARGIN: Duration = Duration::from_millis(1200)
 const MAX_UNSKIPPED_AGE: Duration = Duration::from_millis(500);
 /// Each hop rounds the age of a message.
 const MAX_AGE_ERROR: Duration = Duration::from_secs(1);
+/// The largest age that a packet can state.
+const MAX_WIRE_AGE: Duration = Duration::from_millis(100 * u16::MAX as u64);
 /// A payload up to this length fits into the smallest datagram.
 const MAX_SMALL_LEN: usize = 100;
 /// While fewer messages and bytes than this have been published, no member has had to evict any.
@@ -249,7 +251,8 @@ impl Messages {
         assert!(!has_expired, "m{at} delivers {id:?} after its TTL");
         if let Some(age) = node.broadcasts().age(id) {
             assert!(age <= now.since(*time) + MAX_AGE_ERROR, "m{at} overstates the age of {id:?} as {age:?}");
-            assert!(now <= conditions.last_expiry(*time + age), "m{at} understates the age of {id:?} as {age:?}");
+            let is_understated = age < MAX_WIRE_AGE && conditions.last_expiry(*time + age) < now;
+            assert!(!is_understated, "m{at} understates the age of {id:?} as {age:?}");
         }
         let is_replaced = successor.is_some_and(|successor| {
             (self.has_delivered(at, successor) || forewarned.contains(at))
