@@ -46,6 +46,10 @@ impl Cluster {
         };
         self.must_recover &= me.id != id || me.generation > generation;
         let contact = (input.below(4) < 3).then(|| self.faults.address((at + 1) % self.members.len()));
+        if me.id != id && contact.is_none() {
+            // It founds a cluster of its own, so the members on its disk reject it.
+            self.disturb();
+        }
         let data = match data {
             Data::Current if input.escape() => Data::AfterDowntime(DOWNTIMES[input.below(DOWNTIMES.len())]),
             data => data,

@@ -125,7 +125,7 @@ impl Conditions {
     }
 
     /// Whether a joining member's contacts may never answer, because they do not exist or have moved.
-    pub(super) fn may_lack_contacts(&self) -> bool {
+    pub(in crate::cluster) fn may_lack_contacts(&self) -> bool {
         self.has_wrong_contacts || self.has_moved && (self.is_cold || !self.restarted.is_empty())
     }
 

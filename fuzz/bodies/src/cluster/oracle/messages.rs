@@ -322,7 +322,9 @@ impl Messages {
                 let is_reported = receiver.has_reported(*id);
                 let may_be_silent = !is_known || self.may_precede_join(at, *id) || self.may_lack_heads(scene.node);
                 require!(is_reported || may_be_silent, "m{at} neither delivers {id:?} nor reports a gap: {message:?}");
-                let is_recoverable = !may_lose && !message.has_small_history && !message.publication.is_ordered;
+                let may_time_out = conditions.has_rate_limit && message.publication.payload.len > MAX_SMALL_LEN;
+                let is_recoverable =
+                    !may_lose && !may_time_out && !message.has_small_history && !message.publication.is_ordered;
                 require!(!is_recoverable, "m{at} has lost {id:?}, although its publisher has it: {message:?}");
             }
         }
