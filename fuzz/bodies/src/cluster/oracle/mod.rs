@@ -144,6 +144,10 @@ impl Oracle {
         self.directs.check_settled(&running, &self.conditions)?;
         self.messages.check_settled(&running, &self.conditions)?;
 
+        // A full store keeps requesting the writes that it rejects, which can use up all of a low rate limit.
+        if self.conditions.has_rate_limit && !self.conditions.full.is_empty() {
+            return Ok(());
+        }
         let stores = running.into_iter().filter(|scene| scene.node.config().kv.enabled);
         let replicas: Vec<Scene<'_>> = stores.filter(|scene| !self.conditions.full.contains(scene.at)).collect();
         self.keys.check_settled(&replicas, &self.conditions)?;
