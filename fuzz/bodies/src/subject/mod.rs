@@ -38,6 +38,8 @@ pub(crate) struct Subject {
     buffer: Vec<u8>,
     /// Whether events were polled before. Only then may the node queue a burst.
     has_polled: bool,
+    /// Whether all events were read before. Until then, the node may evict those between two losses.
+    has_read_all: bool,
     /// Hash of all packets that the node sent.
     sent: DefaultHasher,
     last_question: u32,
@@ -84,6 +86,7 @@ impl Subject {
             own_directs: 0,
             has_polled: false,
             sent: DefaultHasher::new(),
+            has_read_all: false,
             last_question: 0,
             checked_members: None,
             checked_kv: None,
@@ -266,13 +269,14 @@ impl Subject {
 
     /// Passes all events to `each`, which may allocate only memory that a later call of [`Self::run`] frees.
     pub(crate) fn read_events(&mut self, mut each: impl FnMut(&mut Node<u64>, &Event<u64>)) {
+        let is_first = !std::mem::replace(&mut self.has_read_all, true);
         self.run(|node| {
             let mut ends_in_loss = [false; KINDS];
             while let Some(event) = node.poll_event() {
                 let is_loss = matches!(event, Event::Lagged(_));
                 let kind = if is_loss { node.last_loss().kind() } else { Kind::of(&event).0 };
                 let follows_loss = std::mem::replace(&mut ends_in_loss[kind as usize], is_loss);
-                assert!(!is_loss || !follows_loss, "consecutive losses of {kind:?} take an entry each");
+                assert!(!is_loss || !follows_loss || is_first, "consecutive losses of {kind:?} take an entry each");
                 each(node, &event);
             }
         });
