@@ -149,6 +149,12 @@ impl Keys {
         self.places.get(&version).is_some_and(|((scope, key), _)| !node.kv().versions(*scope, key).is_empty())
     }
 
+    /// Whether a write is a removal whose tombstone a node may have evicted to make room.
+    pub(super) fn may_have_evicted(&self, node: &Node<u64>, version: Version) -> bool {
+        let is_removal = |(name, index): &(Name, usize)| self.logs[name].writes[*index].change.is_removal();
+        self.places.get(&version).is_some_and(is_removal) && self.may_fill(node) && !self.is_kept(node, version)
+    }
+
     /// Returns false only if a node has certainly not seen a write. One that was overwritten may leave no trace.
     pub(super) fn may_have_seen(&self, node: &Node<u64>, version: Version) -> bool {
         let Some((name @ (scope, key), index)) = self.places.get(&version) else { return true };

@@ -109,7 +109,10 @@ impl Replication {
         let Scene { now, at, node } = scene;
         for (version, id) in self.claims.drain(..).filter(|_| !conditions.has_lost_disk) {
             let Some(other) = members.iter().position(|member| member.node().identity().id == id) else { continue };
-            assert!(keys.may_have_seen(members[other].node(), version), "m{other} acknowledges {version} without it");
+            // A member that learns of a delete without its tombstone applies it only with the next comparison.
+            let may_be_deferred = members.iter().any(|member| keys.may_have_evicted(member.node(), version));
+            let may_have_it = may_be_deferred || keys.may_have_seen(members[other].node(), version);
+            assert!(may_have_it, "m{other} acknowledges {version} without it");
         }
 
         let Some(debt) = self.debts[at].take_if(|_| node.kv_completeness(now) == Completeness::Complete) else {
