@@ -12,6 +12,8 @@ use crate::subject::Subject;
 const MAX_REPEATED_STEPS: usize = 6;
 const FIRST_ROUNDS: u32 = 8;
 const MAX_ROUNDS: u32 = 1 << 14;
+/// A node keeps its changes until its journal is written, and one round can make hundreds of them.
+const ROUNDS_PER_SAVE: u32 = 16;
 /// Each period doubles the number of rounds, so a growing container doubles its capacity about once per period. A
 /// period is flat if no member has grown by this many bytes per round.
 const MIN_GROWTH: i64 = 8;
@@ -46,7 +48,12 @@ impl Cluster {
         while rounds.end <= MAX_ROUNDS && spent < MAX_FUEL && flat_periods < MAX_FLAT_PERIODS && self.has_fuel() {
             let granted = FIRST_FUEL + 2 * spent;
             self.fuel = granted;
-            rounds.clone().for_each(|round| self.repeat(repeated, variation.in_round(round)));
+            for round in rounds.clone() {
+                self.repeat(repeated, variation.in_round(round));
+                if round % ROUNDS_PER_SAVE == ROUNDS_PER_SAVE - 1 && self.has_fuel() {
+                    self.write_journals();
+                }
+            }
             spent += granted - self.fuel;
 
             flat_periods += if rounds.end > LONG_ROUNDS { MAX_FLAT_PERIODS } else { 1 };
@@ -60,6 +67,10 @@ impl Cluster {
         }
         self.fuel = fuel - spent.min(FUEL / 2);
         rest
+    }
+
+    fn write_journals(&mut self) {
+        self.members.iter_mut().filter(|member| member.options.is_managed).for_each(|member| member.save(self.now));
     }
 
     fn repeat(&mut self, steps: &[&[u8]], variation: Variation) {
