@@ -96,3 +96,16 @@ fn health_reports_a_state_directory_while_it_cannot_be_written() {
     assert!(!coder.call("health", &json!({}))["problems"].to_string().contains("mcp_state"));
     coder.end();
 }
+
+/// A fast task can also end before its submission is answered. These two calls always find it done.
+#[test]
+fn a_task_that_is_already_done_is_shown_with_its_result() {
+    let site = Site::new();
+    let (agent, mut session) = one(&site, &[]);
+    let _worker = agent.stream(&["work", "--can", "echo", "--", "cat"]);
+    let task = json!({ "skill": "echo", "text": "job", "idempotency_key": "k", "wait_seconds": 30 });
+    let id = session.call("submit_task", &task)["task"].take();
+
+    assert_eq!(session.call("submit_task", &task)["result"], "job");
+    assert_eq!(session.call("cancel_task", &json!({ "task": id }))["result"], "job");
+}

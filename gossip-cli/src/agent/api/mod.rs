@@ -30,6 +30,7 @@ mod state;
 mod status;
 mod task_batches;
 mod task_list;
+mod task_responses;
 mod task_retries;
 mod tasks;
 mod trust;

@@ -9,11 +9,12 @@ use gossip_tasks::{Outcome, Record, TaskId};
 
 use super::error::ApiError;
 use super::state::State;
-use super::tasks::{current, enqueue, find, known, load};
+use super::task_responses::Shown;
+use super::tasks::{current, enqueue, known, load, show_submitted};
 use crate::agent::tasks::row;
 
 /// Returns the task's latest retry. If that has failed too, or there is none, it submits a new one at this agent.
-pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiError> {
+pub(super) async fn retry(state: &State, task: String) -> Result<Shown<api::Task>, ApiError> {
     let mut id = known(&state.tasks, &task).await?;
     match record(state, id).await?.outcome() {
         None => return Err(ApiError::failed(format!("{task} has not ended yet"))),
@@ -26,11 +27,10 @@ pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiE
 
     let mut seen = BTreeSet::new();
     while let Some(retry) = record(state, id).await?.retried_as().filter(|retry| seen.insert(*retry)) {
-        let mut shown;
+        let shown;
         (id, shown) = fetch_retry(state, id, retry).await?;
         if !shown.state.has_ended() || shown.state == api::TaskState::Done {
-            shown.duplicate = true;
-            return Ok(shown);
+            return show_submitted(&state.tasks, id, true).await;
         }
     }
     submit_again(state, id).await
@@ -55,14 +55,14 @@ async fn fetch_retry(state: &State, task: TaskId, retry: TaskId) -> Result<(Task
         .hint("it most likely succeeded and was removed after an hour; to repeat the work, submit it again"))
 }
 
-async fn submit_again(state: &State, id: TaskId) -> Result<api::Task, ApiError> {
+async fn submit_again(state: &State, id: TaskId) -> Result<Shown<api::Task>, ApiError> {
     let failed = record(state, id).await?;
     if failed.task.needs_permit && failed.starts == 0 && failed.outcome() == Some(Outcome::Failed) {
         return Err(ApiError::failed(format!("{id} is a duplicate of another task with the same idempotency key"))
             .hint(format!("`gossip task result {id}` shows the id of the original task")));
     }
     let extras = failed.extras.for_retry_of(id);
-    let shown = enqueue(state, Submission::from_parts(failed.task, extras).first_attempt()).await?;
-    state.tasks.set_retried_as(id, find(&state.tasks, &shown.task)?);
-    Ok(shown)
+    let (retry, is_duplicate) = enqueue(state, Submission::from_parts(failed.task, extras).first_attempt()).await?;
+    state.tasks.set_retried_as(id, retry);
+    show_submitted(&state.tasks, retry, is_duplicate).await
 }
