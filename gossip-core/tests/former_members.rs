@@ -54,6 +54,17 @@ fn the_keys_of_a_missing_member_can_be_deleted_only_after_it_is_removed() {
 }
 
 #[test]
+fn deleting_a_missing_key_of_another_member_depends_on_whether_it_has_left() {
+    let mut cluster = five_members();
+    let delete = |cluster: &mut Cluster| cluster.with(1, |node, now| node.kv_mut(now).delete(Scope::Own(id(5)), b"k"));
+    assert_eq!(delete(&mut cluster), Err(KvError::NotOwner));
+
+    cluster.with(5, |node, now| node.leave(now));
+    cluster.run(3);
+    assert_eq!(delete(&mut cluster), Err(KvError::NotFound));
+}
+
+#[test]
 fn members_that_do_not_return_after_a_restart_of_all_are_down_until_they_do_or_are_removed() {
     let mut cluster = five_members();
     let disks: Vec<Disk> = (1..=5).map(|at| crash_with_disk(&mut cluster, at)).collect();

@@ -206,14 +206,14 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
     fn write_deletion(&mut self, scope: Scope, key: &[u8], options: &WriteOptions) -> Result<Version, KvError> {
         let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(StoredItem::is_visible);
-        let is_abandoned = is_visible
-            && matches!(scope, Scope::Own(owner) if owner != self.cx.me.id && self.has_left_or_is_unknown(owner));
+        let is_abandoned =
+            matches!(scope, Scope::Own(owner) if owner != self.cx.me.id && self.has_left_or_is_unknown(owner));
         // Any member may delete a key whose owner has departed, so such a key is validated like a shared one.
         self.check_key(if is_abandoned { Scope::Shared } else { scope }, key)?;
 
         if !is_visible {
             self.check_precondition(&Item::default(), options)?;
-            let may_exist = scope == Scope::Shared && !self.state.startup.has_copy();
+            let may_exist = (scope == Scope::Shared || is_abandoned) && !self.state.startup.has_copy();
             return Err(if may_exist { KvError::Incomplete } else { KvError::NotFound });
         }
         if is_abandoned {
