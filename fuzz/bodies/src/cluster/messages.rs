@@ -157,6 +157,9 @@ impl Cluster {
                 _ => PortChange::Saved(input.below(8)),
             };
             self.tell(at, |oracle, _, _| oracle.directs.handle_port_change(at, port, change));
+            if matches!(change, PortChange::Defer) {
+                self.members[at].subject.record_deferred_port();
+            }
             return self.members[at].subject.run(|node| match change {
                 PortChange::Room(room) => node.set_inbox_room(port, room),
                 PortChange::Close => node.close_port(port),

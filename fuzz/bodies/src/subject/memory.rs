@@ -44,12 +44,21 @@ const DEFERRED_RESPONSE: usize = 288;
 const MAX_DEFERRED_RESPONSES: usize = 4096 + 1024 + 1024 + 512;
 /// The queue for keys also fills without any request, because a timer adds pushes to it.
 const MAX_DEFERRED_PUSHES: usize = 1024;
+/// Memory for each direct message that the application has not saved yet, and the node's limit on those.
+const UNSAVED_DIRECT: usize = 192;
+const MAX_UNSAVED_DIRECTS: usize = 4096;
 /// Memory for each entry of a queue.
 const QUEUED: usize = 512;
 /// Memory for each byte of input whose responses or events have not been polled.
 const UNPOLLED_BYTE: usize = 8;
 /// Number of bytes that an input counts as while its events are unread, because even the shortest can cause an event.
 const MIN_UNREAD_LEN: usize = 48;
+/// Memory for each unread event about a key. One short packet can change dozens of keys.
+const KEY_EVENT: usize = 264;
+/// During a burst, the node may exceed `max_events` by this multiple of `broadcast.history_bytes`, and counts at least
+/// this many bytes for each event.
+const BURST_WINDOWS: usize = 16;
+const MIN_EVENT_LEN: usize = 192;
 /// Memory for each byte of the longest input, which the node may keep while it reassembles, relays or retransmits.
 const LONGEST_BYTE: usize = 8;
 /// Memory for each byte of a restored snapshot. Its smallest parts are runs of one counter, each from another writer.
@@ -66,6 +75,8 @@ pub(super) struct Memory {
     unanswered: usize,
     /// Bytes of input since the node last had no events.
     unread: usize,
+    /// The store's revision when the node last had no events.
+    read_revision: u64,
     peaks: Peaks,
 }
 
@@ -86,7 +97,10 @@ struct Peaks {
     deferred_responses: usize,
     queued: usize,
     directs: usize,
+    has_deferred_port: bool,
+    unsaved_directs: usize,
     unpolled_bytes: usize,
+    key_events: usize,
     longest_input: usize,
     restored_bytes: usize,
 }
@@ -107,12 +121,17 @@ impl Memory {
         self.peaks.restored_bytes += len;
     }
 
+    pub(super) fn on_port_deferred(&mut self) {
+        self.peaks.has_deferred_port = true;
+    }
+
     pub(super) fn on_drained(&mut self) {
         self.unanswered = 0;
     }
 
-    pub(super) fn on_events_read(&mut self) {
+    pub(super) fn on_events_read(&mut self, node: &Node<u64>) {
         self.unread = 0;
+        self.read_revision = node.kv().revision();
     }
 
     /// Adds the allocations of one call, and checks them against the bound.
@@ -125,6 +144,7 @@ impl Memory {
         }
 
         self.peaks.update(node);
+        raise(&mut self.peaks.key_events, unread_key_events(node, self.read_revision));
         if !self.is_within_bound(most) {
             self.peaks.measure_store(node);
         }
@@ -168,6 +188,9 @@ impl Peaks {
         raise(&mut self.publishers, node.known_publishers());
         self.announced_parts = (stats.bulk_parts as usize).min(MAX_ANNOUNCED_PARTS);
         self.relayed_bytes = (stats.relay_forwarded_bytes as usize).min(MAX_RELAYED_BYTES);
+        if self.has_deferred_port {
+            self.unsaved_directs = (stats.direct_received as usize).min(MAX_UNSAVED_DIRECTS);
+        }
         if node.config().max_bytes_per_second > 0 {
             self.deferred_responses =
                 (stats.packets_received as usize + MAX_DEFERRED_PUSHES).min(MAX_DEFERRED_RESPONSES);
@@ -204,10 +227,19 @@ impl Peaks {
             + self.deferred_responses * DEFERRED_RESPONSE
             + self.queued * QUEUED
             + self.directs * (QUEUED + self.longest_input)
+            + self.unsaved_directs * UNSAVED_DIRECT
             + self.unpolled_bytes * UNPOLLED_BYTE
+            + self.key_events * KEY_EVENT
             + self.longest_input * LONGEST_BYTE
             + self.restored_bytes * RESTORED_BYTE
     }
+}
+
+/// Returns how many events about keys may be queued, if the queue was last empty at `read_revision`.
+fn unread_key_events(node: &Node<u64>, read_revision: u64) -> usize {
+    let config = node.config();
+    let limit = config.max_events + config.broadcast.history_bytes / MIN_EVENT_LEN * BURST_WINDOWS;
+    limit.min(node.kv().revision().saturating_sub(read_revision) as usize)
 }
 
 fn raise(peak: &mut usize, value: usize) {

@@ -124,6 +124,11 @@ impl Subject {
         self.own_directs += 1;
     }
 
+    /// Records that the node keeps each direct message of a port in a table until it is saved.
+    pub(crate) fn record_deferred_port(&mut self) {
+        self.memory.on_port_deferred();
+    }
+
     /// Announces that the next call restores this many bytes.
     pub(crate) fn expect_snapshot(&mut self, len: usize) {
         // The node may hold the snapshot twice while it reads it.
@@ -280,7 +285,7 @@ impl Subject {
                 each(node, &event);
             }
         });
-        self.memory.on_events_read();
+        self.memory.on_events_read(&self.node);
     }
 
     /// Takes up to `most` events, and checks how many of each kind waited. Each change of a member counts as one. The
