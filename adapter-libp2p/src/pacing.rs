@@ -23,20 +23,34 @@ pub(crate) struct Pacer {
 #[derive(Clone, Copy)]
 struct Pause {
     until: Instant,
-    /// The pause continues until this time if every poll brings a packet.
+    /// The pause continues until this time if the connections have more packets.
     limit: Instant,
+    /// Whether the last poll came after `until` and brought no packet.
+    was_quiet: bool,
+}
+
+impl Pause {
+    /// Returns whether the pause ends with this poll.
+    ///
+    /// Connections pass on their packets in small batches, and a swarm polls its behaviour before it takes a batch.
+    /// Only the second poll without a packet therefore shows that none are waiting.
+    fn handle_poll(&mut self, now: Instant, has_packets: bool) -> bool {
+        let is_quiet = now >= self.until && !has_packets;
+        let was_quiet = std::mem::replace(&mut self.was_quiet, is_quiet);
+        now >= self.limit || (was_quiet && is_quiet)
+    }
 }
 
 impl Pacer {
-    /// Handles the start of a poll. During a pause, returns the time at which to poll again.
+    /// Handles the start of a poll. During a pause, returns the time at which to poll again, which may have passed.
     pub(crate) fn handle_poll(&mut self, now: Instant, has_packets: bool) -> Option<Instant> {
         let elapsed = now - self.returned_at?;
         self.busy = if self.was_ready { self.busy + elapsed } else { self.busy.saturating_sub(elapsed) };
         if self.busy >= MAX_BUSY {
             let length = (std::mem::take(&mut self.busy) / PAUSE_DIVISOR).min(MAX_BUSY);
-            self.pause = Some(Pause { until: now + length, limit: now + MAX_BUSY });
+            self.pause = Some(Pause { until: now + length, limit: now + MAX_BUSY, was_quiet: false });
         }
-        self.pause.take_if(|pause| now >= if has_packets { pause.limit } else { pause.until });
+        self.pause.take_if(|pause| pause.handle_poll(now, has_packets));
         self.pause.map(|pause| pause.until)
     }
 
@@ -64,6 +78,8 @@ mod tests {
             pauses += usize::from(until.is_some());
             pacer.handle_return(now, false);
             now = until.unwrap_or(now + idle);
+            assert_eq!(pacer.handle_poll(now, false), until);
+            pacer.handle_return(now, false);
             assert_eq!(pacer.handle_poll(now, false), None);
         }
         pauses
@@ -76,16 +92,31 @@ mod tests {
         assert_eq!(pauses(5 * MS, 5 * MS), 0);
     }
 
-    #[test]
-    fn a_flood_of_packets_extends_a_pause_only_up_to_its_limit() {
+    /// Returns the length of a pause with one poll per millisecond. `pattern` says which polls bring a packet.
+    fn length_of_pause(pattern: &[bool]) -> usize {
         let mut pacer = Pacer::default();
         let start = Instant::now();
         pacer.handle_return(start, true);
-        let polls = (20..1000).map_while(|ms| {
-            let until = pacer.handle_poll(start + ms * MS, true);
+        let polls = (20..1000).zip(pattern.iter().cycle()).map_while(|(ms, has_packets)| {
+            let until = pacer.handle_poll(start + ms * MS, *has_packets);
             pacer.handle_return(start + ms * MS, false);
             until
         });
-        assert_eq!(polls.count(), 20);
+        polls.count()
+    }
+
+    #[test]
+    fn a_flood_of_packets_extends_a_pause_only_up_to_its_limit() {
+        assert_eq!(length_of_pause(&[true]), 20);
+    }
+
+    #[test]
+    fn a_pause_continues_between_two_batches_of_packets() {
+        assert_eq!(length_of_pause(&[false, true, true]), 20);
+    }
+
+    #[test]
+    fn occasional_packets_do_not_extend_a_pause_to_its_limit() {
+        assert_eq!(length_of_pause(&[false, false, true]), 4);
     }
 }

@@ -16,11 +16,19 @@ use crate::timer::RESOLUTION;
 impl Behaviour {
     /// Returns the time until which the node's events are held back, so that the swarm reads its connections.
     pub(super) fn pause_events(&mut self, cx: &Context<'_>) -> Option<Instant> {
-        let until = self.pacer.handle_poll(Instant::now(), !self.received.is_empty())?;
+        let now = Instant::now();
+        let until = self.pacer.handle_poll(now, !self.received.is_empty())?;
         // No-op wakers, such as that of `now_or_never`, have no data. Their callers would mistake a pause for the end.
         let is_draining = cx.waker().data().is_null();
         // Reading further ahead would overflow the queue, or slow all publishers down to the pace of this loop.
-        (!is_draining && !self.events.is_far_behind()).then_some(until)
+        if is_draining || self.events.is_far_behind() {
+            return None;
+        }
+        if until <= now {
+            // Waiting for the timer would let a steady stream of packets extend the pause, and not only a backlog.
+            cx.waker().wake_by_ref();
+        }
+        Some(until)
     }
 
     pub(super) fn poll_action(&mut self, cx: &mut Context<'_>, paused_until: Option<Instant>) -> Poll<Action> {
