@@ -23,8 +23,10 @@ use self::plan::Plan;
 use self::run::Run;
 use self::seeds::seeds;
 
-/// Maximum number of concurrent runs. Each has its own thread, so a busy machine stalls all members of a run together.
-const THREADS: u32 = 100;
+/// Maximum number of concurrent runs per core. Each has its own thread, so a busy machine stalls all its members together.
+///
+/// The throttle cannot foresee a run that is idle until its dials time out, and then needs half a core for its joins.
+const RUNS_PER_CORE: usize = 6;
 /// Delay between the starts of two runs, which spreads the handshakes.
 const STAGGER: Duration = Duration::from_millis(200);
 /// Further runs wait while a thread has recently been stalled for this long, but at most for `MAX_STAGGERS`.
@@ -56,15 +58,16 @@ impl Throttle {
 #[test]
 #[ignore = "runs in real time: .ci/full random/swarms"]
 fn members_in_random_swarms_reach_each_other() {
-    let seeds = seeds(1..=THREADS.into());
+    let seeds = seeds(1..=100);
     let count = seeds.clone().count();
     let seeds = Mutex::new(seeds);
     let next_seed = || seeds.lock().unwrap().next();
     let throttle = Throttle::default();
     let work = || std::iter::from_fn(next_seed).filter(|seed| !passes(*seed, &throttle)).collect::<Vec<_>>();
 
+    let runs = RUNS_PER_CORE * thread::available_parallelism().unwrap().get();
     let failed: Vec<u64> = thread::scope(|scope| {
-        let threads: Vec<_> = (0..THREADS).take(count).map(|_| scope.spawn(work)).collect();
+        let threads: Vec<_> = (0..runs.min(count)).map(|_| scope.spawn(work)).collect();
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     });
     assert!(failed.is_empty(), "{} of {count} seeds failed: {failed:?}", failed.len());
