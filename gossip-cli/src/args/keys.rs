@@ -203,7 +203,7 @@ pub(crate) enum SetType {
 /// Options of every write except deletions.
 #[derive(Args, Debug)]
 pub(crate) struct HowArgs {
-    /// Write this member's own key, which no other member can change
+    /// Write this member's own key, which no other member can set
     #[arg(long)]
     pub(crate) own: bool,
     /// TTL: remove the key everywhere after this time, such as 10s, unless it is written again. With `run`, an own key
