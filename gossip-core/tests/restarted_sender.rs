@@ -9,15 +9,15 @@ use gossip_core::{Config, Event};
 
 use crate::cluster::Cluster;
 
-const SENDER: u64 = 1;
-const ABSENT: u64 = 3;
+pub(crate) const SENDER: u64 = 1;
+pub(crate) const ABSENT: u64 = 3;
 
-fn send(cluster: &mut Cluster, options: SendOptions<'_>, text: &str) {
+pub(crate) fn send(cluster: &mut Cluster, options: SendOptions<'_>, text: &str) {
     let now = cluster.now;
     cluster.node(SENDER).broadcasts_mut(now).send_with(options, b"t", text.as_bytes()).unwrap();
 }
 
-fn restart(cluster: &mut Cluster, at: u64, generation: u64, contact: u64) {
+pub(crate) fn restart(cluster: &mut Cluster, at: u64, generation: u64, contact: u64) {
     let config = cluster.nodes[&contact].config().clone();
     cluster.start(at, generation, config);
     cluster.events.remove(&at);
@@ -26,7 +26,7 @@ fn restart(cluster: &mut Cluster, at: u64, generation: u64, contact: u64) {
 }
 
 /// The payloads that a member has delivered, in their order.
-fn delivered(cluster: &Cluster, at: u64) -> Vec<String> {
+pub(crate) fn delivered(cluster: &Cluster, at: u64) -> Vec<String> {
     let payloads = cluster.events.get(&at).into_iter().flatten().filter_map(|event| match event {
         Event::Broadcast(message) => Some(String::from_utf8_lossy(message.payload()).into()),
         _ => None,
@@ -34,7 +34,7 @@ fn delivered(cluster: &Cluster, at: u64) -> Vec<String> {
     payloads.collect()
 }
 
-fn gaps(cluster: &Cluster, at: u64) -> Vec<(u64, u64, u64)> {
+pub(crate) fn gaps(cluster: &Cluster, at: u64) -> Vec<(u64, u64, u64)> {
     let gaps = cluster.events[&at].iter().filter_map(|event| match event {
         Event::Gap { origin, first, last } => Some((origin.generation, *first, *last)),
         _ => None,
@@ -98,10 +98,8 @@ fn a_member_whose_fingerprint_agrees_is_offered_the_old_message_and_delivers_it_
 fn an_ordered_message_never_follows_one_of_a_later_generation() {
     let mut cluster = miss_one_generation(SendOptions::new().ordered());
     cluster.run(60);
-    match delivered(&cluster, ABSENT).as_slice() {
-        [new] if new == "new" => assert_eq!(gaps(&cluster, ABSENT), [(1, 1, 1)]),
-        both => assert_eq!(both, ["old", "new"]),
-    }
+    assert_eq!(delivered(&cluster, ABSENT), ["old", "new"]);
+    assert_eq!(gaps(&cluster, ABSENT), []);
 }
 
 #[test]

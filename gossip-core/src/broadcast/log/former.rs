@@ -87,6 +87,12 @@ impl Log {
         held
     }
 
+    /// Returns when this node last requested messages from an earlier generation of a message's origin.
+    pub(crate) fn last_pull_before(&self, id: MessageId) -> Option<Instant> {
+        let earlier = self.origins.get(&id.origin)?.former.iter().filter(|record| record.generation < id.generation);
+        earlier.filter_map(|record| record.asked).max()
+    }
+
     /// Drops the records of publishers' earlier generations that have no messages in the history and have been idle for
     /// `retention_time`. Any messages still missing from those generations are declared lost.
     fn close_old_generations(&mut self, now: Instant, retention_time: Duration) {

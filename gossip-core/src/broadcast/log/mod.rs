@@ -291,6 +291,11 @@ impl Log {
         })
     }
 
+    /// Whether no ordered message of the same generation has been delivered yet.
+    pub(crate) fn is_first_ordered(&self, id: MessageId) -> bool {
+        self.record(id).is_some_and(|origin| origin.last_ordered == 0)
+    }
+
     /// Records the delivery of an ordered message.
     pub(crate) fn record_ordered(&mut self, id: MessageId) {
         if let Some(origin) = self.record_mut(id) {

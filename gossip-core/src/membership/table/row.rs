@@ -91,6 +91,8 @@ pub(crate) struct Row<P> {
     /// Whether the member knows this node's generation, so that packets to it can carry this node's short name instead
     /// of the full identity.
     pub(in crate::membership) knows_me: bool,
+    /// Whether this row has held an earlier generation of the member.
+    pub(crate) has_restarted: bool,
     pub(in crate::membership) frames: Frames,
     /// The protocols that this generation of the member has announced it does not run.
     pub(in crate::membership) absent: Absent,
@@ -112,6 +114,7 @@ impl<P: Peer> Row<P> {
             inserted_at: 0,
             status,
             knows_me: false,
+            has_restarted: false,
             frames: Frames::Unheard,
             absent: Absent::NONE,
         }

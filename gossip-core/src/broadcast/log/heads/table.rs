@@ -61,6 +61,11 @@ impl Heads {
         self.heads.is_empty()
     }
 
+    /// Whether this node expects the messages that have this age at `now`.
+    pub(crate) fn expects_age(&self, now: Instant, age: Duration) -> bool {
+        self.expected_since <= clock(now) - millis(age)
+    }
+
     pub(crate) fn record_join(&mut self, now: Instant) {
         self.expected_since = self.expected_since.min(clock(now) + AGE_TOLERANCE);
         self.revision += 1;

@@ -1,7 +1,10 @@
 //! FIFO and causal delivery. An ordered message is buffered, for a limited time, until its sender's earlier messages
 //! and its explicit dependencies have been delivered (Birman, Schiper and Stephenson, TOCS 1991).
 
+mod restarts;
+
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec, sort};
 
@@ -31,6 +34,10 @@ struct Buffered {
     due: Instant,
     /// The end of the message's TTL. The history may evict the message while it is buffered.
     expires_at: Option<Instant>,
+    /// The minimum number of further rounds for which it waits for earlier generations (see [`restarts`]).
+    rounds_left: u8,
+    /// When an earlier message of the same origin last arrived, while this was its first buffered one.
+    backlog_at: Option<Instant>,
 }
 
 /// Buffers ordered messages until their dependencies have been delivered.
@@ -42,6 +49,8 @@ pub(crate) struct ReorderBuffer {
     due: BTreeSet<(Instant, MessageId)>,
     bytes: usize,
     peak: usize,
+    /// The earliest time to ask other members about earlier generations again.
+    next_request_at: Instant,
 }
 
 impl ReorderBuffer {
@@ -148,14 +157,19 @@ impl<P: Peer> Broadcast<P> {
         }
         missing.extend(self.implicit_dependencies(cx, &message));
         missing.extend(after.filter(|id| !self.was_delivered(*id)));
-        if missing.is_empty() {
+        let awaits_earlier_generations = previous.is_none() && self.may_follow_missed_messages(cx, index, message.id);
+        if missing.is_empty() && !awaits_earlier_generations {
             return self.deliver_now(cx, message, short, None);
         }
         sort(&mut missing);
         missing.dedup();
         let due = cx.now + cx.config.broadcast.ordered_wait;
         let expires_at = self.log.history.expires_at(index);
-        self.order.hold(Buffered { message, short, missing, due, expires_at });
+        let mut waiting = Buffered { message, short, missing, due, expires_at, rounds_left: 0, backlog_at: None };
+        if awaits_earlier_generations {
+            self.await_earlier_generations(cx, &mut waiting);
+        }
+        self.order.hold(waiting);
         while self.order.bytes > cx.config.broadcast.ordered_bytes {
             let Some((_, oldest)) = self.order.due.first().copied() else { break };
             self.skip_dependencies(cx, oldest);
@@ -268,7 +282,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Returns a lower bound on the time since a message was published.
     #[cfg(feature = "kv")]
-    pub(crate) fn age_of(&self, now: Instant, id: MessageId) -> core::time::Duration {
+    pub(crate) fn age_of(&self, now: Instant, id: MessageId) -> Duration {
         let history = &self.log.history;
         let published_at = history.find(id).and_then(|index| history.published_at(index));
         published_at.map(|moment| moment.age(now)).unwrap_or_default()
@@ -285,6 +299,9 @@ impl<P: Peer> Broadcast<P> {
     /// Handles buffered messages whose wait has timed out.
     pub(super) fn handle_order_timeouts(&mut self, cx: &mut Cx<'_, P>) {
         while let Some((_, id)) = self.order.due.first().copied().filter(|(due, _)| *due <= cx.now) {
+            if self.end_round(cx, id) {
+                continue;
+            }
             if !self.is_being_repaired(cx, id) {
                 self.skip_dependencies(cx, id);
             } else if let Some(waiting) = self.order.release(id) {
@@ -293,12 +310,25 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Whether a message is waiting for a predecessor that the origin retains and is still trying to deliver.
+    /// Handles a new message. If it precedes its origin's buffered messages, they wait for the rest of the backlog.
+    ///
+    /// Messages from before this node joined do not count, because a new member fetches those slowly.
+    pub(super) fn extend_wait_for_backlog(&mut self, now: Instant, id: MessageId, age: Duration) {
+        let first = self.order.first_up_to(MessageId { generation: u64::MAX, sequence: u64::MAX, ..id });
+        let first = first.filter(|first| id <= *first && self.expects_age(now, age));
+        if let Some(waiting) = first.and_then(|first| self.order.waiting.get_mut(&first)) {
+            waiting.backlog_at = Some(now);
+        }
+    }
+
+    /// Whether a message is waiting for a backlog that is still arriving, or for a predecessor that the origin retains
+    /// and is still trying to deliver.
     fn is_being_repaired(&self, cx: &Cx<'_, P>, id: MessageId) -> bool {
         let first = self.order.first_up_to(id).and_then(|first| self.order.waiting.get(&first));
         let missing = first.and_then(|first| first.message.order()?.0).filter(|previous| !self.log.knows(*previous));
         let kept_at = missing.and_then(|previous| self.log.kept_by_origin_at(previous));
-        kept_at.is_some_and(|at| cx.now < at + cx.config.broadcast.ordered_wait)
+        let backlog_at = first.and_then(|first| first.backlog_at);
+        kept_at.max(backlog_at).is_some_and(|at| cx.now < at + cx.config.broadcast.ordered_wait)
     }
 }
 
@@ -322,6 +352,8 @@ mod tests {
                 missing,
                 due: Instant::from_micros(due),
                 expires_at: None,
+                rounds_left: 0,
+                backlog_at: None,
             });
         }
         assert_eq!((order.due.len(), order.poll_timeout()), (1, Some(Instant::from_micros(2))));

@@ -1,0 +1,181 @@
+//! A member that lags behind delivers all the ordered messages that its peers still have, even across restarts.
+
+#![cfg(feature = "broadcast")]
+
+use core::time::Duration;
+
+use gossip_core::Config;
+use gossip_core::broadcast::SendOptions;
+
+use crate::cluster::Cluster;
+use crate::restarted_sender::{ABSENT, SENDER, delivered, gaps, restart, send};
+
+fn ordered() -> SendOptions<'static> {
+    SendOptions::new().ordered()
+}
+
+/// Sends this many ordered messages, mixed with others that replace each other, and restarts the sender.
+fn send_ordered_and_restart(cluster: &mut Cluster, count: usize) {
+    for _ in 0..count {
+        send(cluster, ordered(), "old");
+        send(cluster, SendOptions::new().key(b"k"), "keyed");
+        cluster.run_for(Duration::from_millis(1));
+    }
+    cluster.run_for(Duration::from_millis(100));
+    restart(cluster, SENDER, 2, 2);
+    cluster.run_for(Duration::from_millis(100));
+}
+
+fn assert_all_in_order(cluster: &Cluster, count: usize, case: &str) {
+    let mut payloads = delivered(cluster, ABSENT);
+    payloads.retain(|payload| payload != "keyed");
+    assert_eq!(payloads, [vec!["old"; count], vec!["new"]].concat(), "{case}");
+    assert_eq!(gaps(cluster, ABSENT), [], "{case}");
+}
+
+#[test]
+fn a_lagging_member_gets_the_ordered_messages_of_both_generations() {
+    for (is_paused, count) in [(false, 1), (false, 200), (true, 1), (true, 200)] {
+        for lead in [0, 100, 1000] {
+            let mut cluster = Cluster::joined(4, &Config::lan());
+            cluster.run(10);
+            cluster.cut = |a, b| (a == ABSENT) != (b == ABSENT);
+            cluster.paused.extend(is_paused.then_some(ABSENT));
+            send_ordered_and_restart(&mut cluster, count);
+
+            cluster.cut = |_, _| false;
+            send(&mut cluster, ordered(), "new");
+            cluster.run_for(Duration::from_millis(lead));
+            cluster.paused.clear();
+            cluster.run(10);
+            assert_all_in_order(&cluster, count, &format!("paused: {is_paused}, {count} messages, {lead} ms"));
+        }
+    }
+}
+
+/// Restarts the absent member from its member record, as a data directory does, after `missed` has run without it.
+#[cfg(feature = "kv")]
+fn resume_after(cluster: &mut Cluster, missed: impl FnOnce(&mut Cluster)) {
+    use gossip_core::internal::NodeJournalExt as _;
+
+    let now = cluster.now;
+    let record = cluster.node(ABSENT).member_record(now);
+    cluster.crash(ABSENT);
+    missed(cluster);
+
+    let now = cluster.now;
+    let date = cluster.node(2).wall_clock(now);
+    cluster.start(ABSENT, 2, cluster.nodes[&2].config().clone());
+    cluster.events.remove(&ABSENT);
+    let node = cluster.node(ABSENT);
+    node.handle_wall_clock(now, date);
+    let mut recovery = node.recover(now);
+    recovery.record(&record).unwrap();
+    recovery.finish();
+    node.join(now, 2).unwrap();
+}
+
+#[test]
+#[cfg(feature = "kv")]
+fn a_member_that_restarts_too_gets_the_ordered_messages_of_both_generations() {
+    for (count, delay) in [(1, 0), (1, 100), (200, 0), (200, 100), (500, 0)] {
+        let mut cluster = Cluster::joined(4, &Config::lan());
+        cluster.run(10);
+        resume_after(&mut cluster, |cluster| send_ordered_and_restart(cluster, count));
+        cluster.run_for(Duration::from_millis(delay));
+        send(&mut cluster, ordered(), "new");
+        cluster.run(15);
+        assert_all_in_order(&cluster, count, &format!("{count} messages, {delay} ms"));
+    }
+}
+
+fn send_backlog(cluster: &mut Cluster, text: &str) {
+    for _ in 0..1000 {
+        send(cluster, ordered(), text);
+        cluster.run_for(Duration::from_millis(1));
+    }
+    // The sender stops retaining them for a member that it has declared down.
+    cluster.run(30);
+}
+
+#[test]
+#[cfg(feature = "kv")]
+fn a_member_that_resumes_fetches_its_backlog_at_full_speed() {
+    let mut cluster = Cluster::joined(4, &Config::lan());
+    cluster.run(10);
+    resume_after(&mut cluster, |cluster| send_backlog(cluster, "old"));
+    cluster.run(1);
+    send(&mut cluster, ordered(), "new");
+    cluster.run(3);
+    assert_all_in_order(&cluster, 1000, "");
+}
+
+fn slow_to_catch_up() -> Cluster {
+    let mut config = Config::lan();
+    config.broadcast.catch_up_bytes_per_second = 8000;
+    let mut cluster = Cluster::joined(4, &config);
+    cluster.run(10);
+    cluster
+}
+
+#[test]
+#[cfg(feature = "kv")]
+fn an_ordered_message_waits_for_an_earlier_generation_that_is_still_being_pulled() {
+    let mut cluster = slow_to_catch_up();
+    resume_after(&mut cluster, |cluster| {
+        send_backlog(cluster, "old");
+        restart(cluster, SENDER, 2, 2);
+        cluster.run(1);
+    });
+    cluster.run(6);
+    send(&mut cluster, ordered(), "new");
+    cluster.run(30);
+    assert_all_in_order(&cluster, 1000, "");
+}
+
+#[test]
+fn an_ordered_message_waits_for_as_long_as_the_backlog_arrives() {
+    for restarts in [false, true] {
+        let mut cluster = slow_to_catch_up();
+        cluster.cut = |a, b| (a == ABSENT) != (b == ABSENT);
+        send_backlog(&mut cluster, "old");
+        if restarts {
+            restart(&mut cluster, SENDER, 2, 2);
+        }
+        cluster.cut = |_, _| false;
+        cluster.until(60, "the backlog begins", |cluster| !delivered(cluster, ABSENT).is_empty());
+        send(&mut cluster, ordered(), "new");
+        cluster.run(7);
+        assert!(delivered(&cluster, ABSENT).len() < 1000, "the backlog must take longer than `ordered_wait`");
+        cluster.run(30);
+        assert_all_in_order(&cluster, 1000, &format!("restarts: {restarts}"));
+    }
+}
+
+#[test]
+fn a_new_member_does_not_hold_ordered_messages_until_it_has_the_history() {
+    let mut cluster = Cluster::joined(4, &Config::lan());
+    cluster.crash(ABSENT);
+    send_backlog(&mut cluster, "old");
+    restart(&mut cluster, ABSENT, 2, 2);
+    cluster.run(1);
+    send(&mut cluster, ordered(), "new");
+    cluster.run(6);
+    assert_eq!(delivered(&cluster, ABSENT).last().unwrap(), "new");
+}
+
+#[test]
+fn only_the_first_ordered_message_after_a_restart_waits_and_only_briefly() {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    let mut assert_arrives = |generation: Option<u64>, options: SendOptions<'_>, text: &str, within: u64| {
+        generation.inspect(|generation| restart(&mut cluster, SENDER, *generation, 2));
+        cluster.run(3);
+        send(&mut cluster, options, text);
+        cluster.run_for(Duration::from_millis(within));
+        assert_eq!(delivered(&cluster, 2).last().unwrap(), text);
+    };
+    assert_arrives(None, ordered(), "before any restart", 100);
+    assert_arrives(Some(2), ordered(), "first", 1200);
+    assert_arrives(None, ordered(), "second", 100);
+    assert_arrives(Some(3), ordered().expires(Duration::from_millis(500)), "would expire", 100);
+}
