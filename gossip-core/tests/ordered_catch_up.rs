@@ -104,10 +104,8 @@ fn a_member_that_resumes_fetches_its_backlog_at_full_speed() {
     let mut cluster = Cluster::joined(4, &Config::lan());
     cluster.run(10);
     resume_after(&mut cluster, |cluster| send_backlog(cluster, "old"));
-    cluster.run(1);
-    send(&mut cluster, ordered(), "new");
-    cluster.run(3);
-    assert_all_in_order(&cluster, 1000, "");
+    cluster.run(4);
+    assert_eq!(delivered(&cluster, ABSENT).len(), 1000);
 }
 
 fn slow_to_catch_up() -> Cluster {
@@ -152,16 +150,31 @@ fn an_ordered_message_waits_for_as_long_as_the_backlog_arrives() {
     }
 }
 
-#[test]
-fn a_new_member_does_not_hold_ordered_messages_until_it_has_the_history() {
+/// Returns a cluster that a new member has just joined, after a backlog was published.
+fn join_after_backlog() -> Cluster {
     let mut cluster = Cluster::joined(4, &Config::lan());
     cluster.crash(ABSENT);
     send_backlog(&mut cluster, "old");
     restart(&mut cluster, ABSENT, 2, 2);
     cluster.run(1);
+    cluster
+}
+
+#[test]
+fn a_new_member_fetches_the_history_at_full_speed_while_an_ordered_message_waits() {
+    let mut cluster = join_after_backlog();
     send(&mut cluster, ordered(), "new");
-    cluster.run(6);
-    assert_eq!(delivered(&cluster, ABSENT).last().unwrap(), "new");
+    cluster.run(3);
+    assert_all_in_order(&cluster, 1000, "");
+}
+
+#[test]
+fn a_new_member_otherwise_leaves_its_bandwidth_to_the_keys() {
+    let mut cluster = join_after_backlog();
+    send(&mut cluster, SendOptions::new(), "new");
+    cluster.run(3);
+    let payloads = delivered(&cluster, ABSENT);
+    assert!(payloads.len() < 500 && payloads.contains(&"new".into()), "{} messages", payloads.len());
 }
 
 #[test]

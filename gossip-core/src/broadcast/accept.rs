@@ -221,7 +221,7 @@ impl<P: Peer> Broadcast<P> {
             let kind = if is_cancellation { MessageKind::Cancellation } else { MessageKind::Ordinary };
             self.deliver_if_wanted(cx, index, kind);
         }
-        self.extend_wait_for_backlog(cx.now, id, AGE_UNIT * u32::from(wire.age));
+        self.order.extend_wait_for_backlog(cx.now, id);
     }
 
     /// Delivers a message to the application, if it has content and this node subscribes to its topic.

@@ -4,7 +4,6 @@
 mod restarts;
 
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec, sort};
 
@@ -66,6 +65,18 @@ impl ReorderBuffer {
     #[cfg(feature = "kv")]
     pub(crate) fn waiting(&self) -> &BTreeMap<MessageId, impl Sized> {
         &self.waiting
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Handles a new message. If it precedes its origin's buffered messages, they wait for the rest of the backlog.
+    pub(super) fn extend_wait_for_backlog(&mut self, now: Instant, id: MessageId) {
+        let first = self.first_up_to(MessageId { generation: u64::MAX, sequence: u64::MAX, ..id });
+        if let Some(waiting) = first.filter(|first| id <= *first).and_then(|first| self.waiting.get_mut(&first)) {
+            waiting.backlog_at = Some(now);
+        }
     }
 
     fn hold(&mut self, waiting: Buffered) {
@@ -282,7 +293,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Returns a lower bound on the time since a message was published.
     #[cfg(feature = "kv")]
-    pub(crate) fn age_of(&self, now: Instant, id: MessageId) -> Duration {
+    pub(crate) fn age_of(&self, now: Instant, id: MessageId) -> core::time::Duration {
         let history = &self.log.history;
         let published_at = history.find(id).and_then(|index| history.published_at(index));
         published_at.map(|moment| moment.age(now)).unwrap_or_default()
@@ -307,17 +318,6 @@ impl<P: Peer> Broadcast<P> {
             } else if let Some(waiting) = self.order.release(id) {
                 self.order.hold(Buffered { due: cx.now + cx.config.broadcast.ordered_wait, ..waiting });
             }
-        }
-    }
-
-    /// Handles a new message. If it precedes its origin's buffered messages, they wait for the rest of the backlog.
-    ///
-    /// Messages from before this node joined do not count, because a new member fetches those slowly.
-    pub(super) fn extend_wait_for_backlog(&mut self, now: Instant, id: MessageId, age: Duration) {
-        let first = self.order.first_up_to(MessageId { generation: u64::MAX, sequence: u64::MAX, ..id });
-        let first = first.filter(|first| id <= *first && self.expects_age(now, age));
-        if let Some(waiting) = first.and_then(|first| self.order.waiting.get_mut(&first)) {
-            waiting.backlog_at = Some(now);
         }
     }
 
