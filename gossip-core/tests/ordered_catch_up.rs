@@ -150,31 +150,16 @@ fn an_ordered_message_waits_for_as_long_as_the_backlog_arrives() {
     }
 }
 
-/// Returns a cluster that a new member has just joined, after a backlog was published.
-fn join_after_backlog() -> Cluster {
+#[test]
+fn a_new_member_gets_the_history_before_a_new_ordered_message() {
     let mut cluster = Cluster::joined(4, &Config::lan());
     cluster.crash(ABSENT);
     send_backlog(&mut cluster, "old");
     restart(&mut cluster, ABSENT, 2, 2);
-    cluster.run(1);
-    cluster
-}
-
-#[test]
-fn a_new_member_fetches_the_history_at_full_speed_while_an_ordered_message_waits() {
-    let mut cluster = join_after_backlog();
+    cluster.run_for(Duration::from_millis(100));
     send(&mut cluster, ordered(), "new");
-    cluster.run(3);
+    cluster.run(4);
     assert_all_in_order(&cluster, 1000, "");
-}
-
-#[test]
-fn a_new_member_otherwise_leaves_its_bandwidth_to_the_keys() {
-    let mut cluster = join_after_backlog();
-    send(&mut cluster, SendOptions::new(), "new");
-    cluster.run(3);
-    let payloads = delivered(&cluster, ABSENT);
-    assert!(payloads.len() < 500 && payloads.contains(&"new".into()), "{} messages", payloads.len());
 }
 
 #[test]

@@ -16,7 +16,6 @@ use crate::identity::Identity;
 use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::time::Instant;
 use crate::wire::heads::{Digest, Head};
 use crate::wire::pages::Cursor;
 use crate::wire::tag;
@@ -40,12 +39,6 @@ impl<P: Peer> Broadcast<P> {
     /// gap.
     pub(in crate::broadcast) fn was_member_at(&self, at: Moment) -> bool {
         self.joined.is_none_or(|joined| at >= joined.into())
-    }
-
-    /// Whether this node should deliver a message of this age. Unlike [`Self::was_member_at`], this includes the time
-    /// before a restart, if the node has resumed from its saved state.
-    pub(in crate::broadcast) fn expects_age(&self, now: Instant, age: Duration) -> bool {
-        self.was_member_at(Moment::before(now, age)) || self.log.heads.expects_age(now, age)
     }
 
     /// Reports missing messages that can no longer be in any member's history, even if their origin publishes nothing
@@ -181,6 +174,7 @@ mod tests {
     use crate::broadcast::log::Log;
     use crate::identity::NodeId;
     use crate::random::Rng;
+    use crate::time::Instant;
 
     #[test]
     fn busy_origins_do_not_let_a_full_table_grow() {

@@ -67,10 +67,6 @@ impl ReorderBuffer {
         &self.waiting
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
-    }
-
     /// Handles a new message. If it precedes its origin's buffered messages, they wait for the rest of the backlog.
     pub(super) fn extend_wait_for_backlog(&mut self, now: Instant, id: MessageId) {
         let first = self.first_up_to(MessageId { generation: u64::MAX, sequence: u64::MAX, ..id });

@@ -61,9 +61,9 @@ impl Heads {
         self.heads.is_empty()
     }
 
-    /// Whether this node expects the messages that have this age at `now`.
-    pub(crate) fn expects_age(&self, now: Instant, age: Duration) -> bool {
-        self.expected_since <= clock(now) - millis(age)
+    /// Whether this node expects the messages that are published at this time.
+    pub(crate) fn expects_at(&self, time: Instant) -> bool {
+        self.expected_since <= clock(time)
     }
 
     pub(crate) fn record_join(&mut self, now: Instant) {
