@@ -8,7 +8,7 @@ use gossip_core::Config;
 use gossip_core::broadcast::SendOptions;
 
 use crate::cluster::Cluster;
-use crate::restarted_sender::{delivered, gaps, restart, send};
+use crate::restarted_sender::{SENDER, delivered, gaps, restart, send};
 
 const NEWCOMER: u64 = 3;
 
@@ -39,4 +39,22 @@ fn the_history_does_not_delay_what_a_new_member_has_missed_since_it_joined() {
     assert_eq!(count_delivered(&cluster, NEWCOMER, "new"), 200);
     assert_eq!(count_delivered(&cluster, NEWCOMER, "old"), 3000);
     assert_eq!(gaps(&cluster, NEWCOMER), []);
+}
+
+/// The two members start to compare their digests at the same probe, because both have just received a message.
+#[test]
+fn the_comparison_of_a_peer_does_not_interrupt_the_catch_up() {
+    for generation in 1..=4 {
+        let mut cluster = Cluster::joined(1, &Config::lan());
+        send_many(&mut cluster, 3000, "old");
+        cluster.run(10);
+
+        restart(&mut cluster, NEWCOMER, generation, SENDER);
+        for _ in 0..40 {
+            cluster.run_for(Duration::from_millis(100));
+            send(&mut cluster, SendOptions::new(), "new");
+        }
+        assert_eq!(count_delivered(&cluster, NEWCOMER, "old"), 3000, "generation {generation}");
+        assert!(cluster.nodes[&NEWCOMER].stats().broadcast_duplicates < 64, "no batch is pulled twice");
+    }
 }
