@@ -105,6 +105,20 @@ fn inject(cluster: &mut Cluster, origin: Identity, sequence: u64, body: Body<'_>
 }
 
 #[test]
+fn a_backlog_is_delivered_without_the_messages_that_no_peer_has() {
+    let mut cluster = linked(2, &Config::lan());
+    let origin = Identity::new(id(9), 1);
+    let stored: Vec<u64> = (101..=200).chain(301..=10_000).collect();
+    for sequence in &stored {
+        inject(&mut cluster, origin, *sequence, ordered(1));
+    }
+
+    // Node 1 waits once for each of the two holes. The messages behind them exceed its reorder buffer.
+    cluster.run(16);
+    assert_eq!(numbers(&cluster, 1), stored);
+}
+
+#[test]
 fn a_message_behind_a_withdrawn_one_does_not_overtake_those_that_wait() {
     let mut cluster = linked(2, &Config::lan());
     let origin = Identity::new(id(9), 1);

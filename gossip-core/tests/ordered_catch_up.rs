@@ -29,8 +29,8 @@ fn send_ordered_and_restart(cluster: &mut Cluster, count: usize) {
 fn assert_all_in_order(cluster: &Cluster, count: usize, case: &str) {
     let mut payloads = delivered(cluster, ABSENT);
     payloads.retain(|payload| payload != "keyed");
-    assert_eq!(payloads, [vec!["old"; count], vec!["new"]].concat(), "{case}");
     assert_eq!(gaps(cluster, ABSENT), [], "{case}");
+    assert_eq!(payloads, [vec!["old"; count], vec!["new"]].concat(), "{case}");
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_lagging_member_gets_the_ordered_messages_of_both_generations() {
 
 /// Restarts the absent member from its member record, as a data directory does, after `missed` has run without it.
 #[cfg(feature = "kv")]
-fn resume_after(cluster: &mut Cluster, missed: impl FnOnce(&mut Cluster)) {
+pub(crate) fn resume_after(cluster: &mut Cluster, missed: impl FnOnce(&mut Cluster)) {
     use gossip_core::internal::NodeJournalExt as _;
 
     let now = cluster.now;

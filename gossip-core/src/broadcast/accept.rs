@@ -203,7 +203,7 @@ impl<P: Peer> Broadcast<P> {
     ) {
         let is_cancellation = matches!(wire.body, Body::Withdrawn { back: 1.. });
         let message = StoredMessage::new(cx.now, id, wire.class, &wire.body);
-        if self.is_too_early(cx, &message) {
+        if self.is_too_early(cx, &message, AGE_UNIT * u32::from(wire.age)) {
             return;
         }
         let Some(index) = self.accept_message(cx, message, wire.age, Some(last_hop)) else {

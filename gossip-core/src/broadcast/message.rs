@@ -308,7 +308,7 @@ impl<'a> SendOptions<'a> {
 
     /// Requests FIFO ordering: every member delivers the message after this node's earlier ordered messages.
     ///
-    /// If an earlier message is still missing after `broadcast.ordered_wait`, the member skips it and reports an
+    /// If no peer supplies an earlier message within `broadcast.ordered_wait`, the member skips it and reports an
     /// [`Event::Gap`](crate::Event::Gap).
     pub fn ordered(self) -> Self {
         Self { ordered: true, ..self }

@@ -112,7 +112,8 @@ pub struct BroadcastConfig {
     /// queued for any one neighbour. Messages from other members are still forwarded. At least 16 KiB, default 1 MiB,
     /// and capped at half of `history_bytes`.
     pub max_unsent_bytes: usize,
-    /// How long an ordered message waits for its predecessors. Default 5 s.
+    /// How long an ordered message waits for its predecessors. The wait continues while the sender retransmits or a
+    /// backlog is arriving. Default 5 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub ordered_wait: Duration,
     /// Maximum size of the reorder buffer in bytes: at least 16 KiB, default 1 MiB. When it is full, the oldest

@@ -4,12 +4,14 @@
 mod restarts;
 
 use alloc::vec::Vec;
+use core::ops::Bound;
+use core::time::Duration;
 
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec, sort};
 
 use super::log::gaps::report_gap;
 use super::message::{HistoryIndex, StoredMessage};
-use super::{Broadcast, Message, MessageId};
+use super::{Broadcast, Message, MessageId, timing};
 use crate::event::Event;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -35,7 +37,7 @@ struct Buffered {
     expires_at: Option<Instant>,
     /// The minimum number of further rounds for which it waits for earlier generations (see [`restarts`]).
     rounds_left: u8,
-    /// When an earlier message of the same origin last arrived, while this was its first buffered one.
+    /// When a message last arrived that lies between this one and the origin's previous buffered message.
     backlog_at: Option<Instant>,
 }
 
@@ -67,12 +69,18 @@ impl ReorderBuffer {
         &self.waiting
     }
 
-    /// Handles a new message. If it precedes its origin's buffered messages, they wait for the rest of the backlog.
+    /// Handles a new message. The next buffered message of its origin, if any, waits for the rest of the backlog.
     pub(super) fn extend_wait_for_backlog(&mut self, now: Instant, id: MessageId) {
-        let first = self.first_up_to(MessageId { generation: u64::MAX, sequence: u64::MAX, ..id });
-        if let Some(waiting) = first.filter(|first| id <= *first).and_then(|first| self.waiting.get_mut(&first)) {
+        let next = self.waiting.range((Bound::Excluded(id), Bound::Unbounded)).next().map(|(next, _)| *next);
+        let next_of_origin = next.filter(|next| next.origin == id.origin);
+        if let Some(waiting) = next_of_origin.and_then(|next| self.waiting.get_mut(&next)) {
             waiting.backlog_at = Some(now);
         }
+    }
+
+    /// Returns the sequence number of the last buffered message before `id` in the same generation.
+    pub(super) fn last_sequence_before(&self, id: MessageId) -> Option<u64> {
+        self.waiting.range(MessageId { sequence: 0, ..id }..id).next_back().map(|(last, _)| last.sequence)
     }
 
     fn hold(&mut self, waiting: Buffered) {
@@ -126,18 +134,19 @@ fn least_of_origin(id: MessageId) -> MessageId {
 impl<P: Peer> Broadcast<P> {
     /// Whether to drop an out-of-order message because the buffer is full.
     ///
-    /// If the origin is retaining the message for this node, it is better to fetch the message again later than to
-    /// deliver it without its predecessors.
-    pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &StoredMessage) -> bool {
+    /// If the message is old enough for anti-entropy, or the origin is retaining it for this node, it is better to
+    /// fetch the message again later than to deliver it without its predecessors.
+    pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &StoredMessage, age: Duration) -> bool {
         let StoredMessage::Content(message, _) = held else { return false };
-        // Start dropping messages when the buffer is three quarters full. The last quarter is reserved for origins that
-        // do not retain their messages, since those messages may not be available again.
+        // Start dropping messages when the buffer is three quarters full. The last quarter is reserved for messages
+        // that may not be available again.
         if self.order.bytes + message.len() + OVERHEAD <= cx.config.broadcast.ordered_bytes / 4 * 3 {
             return false;
         }
-        let previous = message.order().and_then(|(previous, _)| previous);
-        previous
-            .is_some_and(|id| self.log.kept_by_origin_at(id).is_some() && (!self.log.knows(id) || self.is_awaited(id)))
+        let Some(previous) = message.order().and_then(|(previous, _)| previous) else { return false };
+        let is_in_digests = cx.config.broadcast.repair && age >= timing::settled_after(cx);
+        let is_available = is_in_digests || self.log.kept_by_origin_at(previous).is_some();
+        is_available && (!self.log.knows(previous) || self.is_awaited(previous))
     }
 
     /// Delivers a received message, or buffers it if any of its dependencies is undelivered.
@@ -178,8 +187,10 @@ impl<P: Peer> Broadcast<P> {
         }
         self.order.hold(waiting);
         while self.order.bytes > cx.config.broadcast.ordered_bytes {
-            let Some((_, oldest)) = self.order.due.first().copied() else { break };
-            self.skip_dependencies(cx, oldest);
+            let Some(first) = self.order.due.first().and_then(|(_, oldest)| self.order.first_up_to(*oldest)) else {
+                break;
+            };
+            self.skip_dependencies(cx, first);
         }
         self.order.peak = self.order.peak.max(self.order.bytes);
     }
@@ -250,17 +261,15 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Delivers a message and its origin's earlier buffered messages, skipping their missing dependencies.
-    fn skip_dependencies(&mut self, cx: &mut Cx<'_, P>, id: MessageId) {
-        while let Some(first) = self.order.first_up_to(id) {
-            let Some(Buffered { message, short, expires_at, .. }) = self.order.release(first) else { return };
-            let previous = message.order().and_then(|(previous, _)| previous);
-            let gap = previous.and_then(|previous| Some((previous, self.log.ordered_gap(first, previous)?)));
-            if let Some((previous, last)) = gap {
-                report_gap(cx, first.origin(), last + 1, previous.sequence);
-            }
-            self.deliver_now(cx, message, short, expires_at);
+    /// Delivers the first buffered message of an origin without its missing dependencies.
+    fn skip_dependencies(&mut self, cx: &mut Cx<'_, P>, first: MessageId) {
+        let Some(Buffered { message, short, expires_at, .. }) = self.order.release(first) else { return };
+        let previous = message.order().and_then(|(previous, _)| previous);
+        let gap = previous.and_then(|previous| Some((previous, self.log.ordered_gap(first, previous)?)));
+        if let Some((previous, last)) = gap {
+            report_gap(cx, first.origin(), last + 1, previous.sequence);
         }
+        self.deliver_now(cx, message, short, expires_at);
     }
 
     /// Delivers a message if this node subscribes to its topic. Messages on other topics still take part in ordering.
@@ -289,7 +298,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Returns a lower bound on the time since a message was published.
     #[cfg(feature = "kv")]
-    pub(crate) fn age_of(&self, now: Instant, id: MessageId) -> core::time::Duration {
+    pub(crate) fn age_of(&self, now: Instant, id: MessageId) -> Duration {
         let history = &self.log.history;
         let published_at = history.find(id).and_then(|index| history.published_at(index));
         published_at.map(|moment| moment.age(now)).unwrap_or_default()
@@ -309,7 +318,8 @@ impl<P: Peer> Broadcast<P> {
             if self.end_round(cx, id) {
                 continue;
             }
-            if !self.is_being_repaired(cx, id) {
+            // Only an origin's first buffered message gives up. A later one would also skip everything in between.
+            if self.order.first_up_to(id) == Some(id) && !self.is_being_repaired(cx, id) {
                 self.skip_dependencies(cx, id);
             } else if let Some(waiting) = self.order.release(id) {
                 self.order.hold(Buffered { due: cx.now + cx.config.broadcast.ordered_wait, ..waiting });
@@ -320,11 +330,14 @@ impl<P: Peer> Broadcast<P> {
     /// Whether a message is waiting for a backlog that is still arriving, or for a predecessor that the origin retains
     /// and is still trying to deliver.
     fn is_being_repaired(&self, cx: &Cx<'_, P>, id: MessageId) -> bool {
-        let first = self.order.first_up_to(id).and_then(|first| self.order.waiting.get(&first));
-        let missing = first.and_then(|first| first.message.order()?.0).filter(|previous| !self.log.knows(*previous));
+        let Some(waiting) = self.order.waiting.get(&id) else { return false };
+        let missing = waiting.message.order().and_then(|(previous, _)| previous).filter(|id| !self.log.knows(*id));
         let kept_at = missing.and_then(|previous| self.log.kept_by_origin_at(previous));
-        let backlog_at = first.and_then(|first| first.backlog_at);
-        kept_at.max(backlog_at).is_some_and(|at| cx.now < at + cx.config.broadcast.ordered_wait)
+        // The catch-up fetches one origin after the other, so it may have yet to reach this one. It cannot help once the
+        // message has left the history, because the dependencies are older.
+        let catch_up_at = self.walk.backlog_at.filter(|_| self.log.history.find(id).is_some());
+        let repaired_at = kept_at.max(waiting.backlog_at).max(catch_up_at);
+        repaired_at.is_some_and(|at| cx.now < at + cx.config.broadcast.ordered_wait)
     }
 }
 

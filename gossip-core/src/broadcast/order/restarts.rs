@@ -45,8 +45,7 @@ impl<P: Peer> Broadcast<P> {
 
         // A node that resumes from its saved state has yet to learn what happened while it was down.
         let joined = self.joined.unwrap_or(cx.now);
-        let is_resuming =
-            cx.now < joined + cx.config.broadcast.ordered_wait && self.log.heads.expects_at(joined);
+        let is_resuming = cx.now < joined + cx.config.broadcast.ordered_wait && self.log.heads.expects_at(joined);
 
         has_seen_restart || is_resuming || self.log.last_pull_before(id).is_some()
     }

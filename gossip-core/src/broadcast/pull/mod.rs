@@ -64,7 +64,10 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             self.receive(cx, id, &wire, &LastHop { from: from.addr, slot, pushed: false });
-            self.record_pulled_message(cx, from.addr);
+            // A message that was dropped for lack of space is no progress.
+            if self.log.knows(id) {
+                self.record_pulled_message(cx, from.addr);
+            }
         }
 
         // In rumour mongering, the sender stops spreading a message once it learns that other members have it.
