@@ -322,7 +322,7 @@ pub(crate) struct PublishArgs {
     /// Text of the message, instead of a file
     #[arg(long, value_name = "TEXT", conflicts_with = "file", allow_hyphen_values = true)]
     pub(crate) text: Option<String>,
-    /// Publish each non-blank input line as a separate message
+    /// Publish each non-blank input line as a separate message. Cannot be combined with --key or --wait-coverage
     #[arg(long, conflicts_with_all = ["text", "key", "wait_coverage"])]
     pub(crate) each_line: bool,
     /// Priority class: urgent messages use more links; bulk messages are sent when nothing else is queued
