@@ -18,9 +18,9 @@ const LATER: usize = 60;
 const PAYLOAD: &[u8] = &[b'x'; 800];
 
 /// Publishes an ordered message, and waits while the sender is busy.
-fn publish(cluster: &mut Cluster, sender: u64) {
+fn publish(cluster: &mut Cluster, sender: u64, payload: &[u8]) {
     let options = SendOptions::new().ordered();
-    while cluster.with(sender, |node, now| node.broadcasts_mut(now).send_with(options, b"t", PAYLOAD)).is_err() {
+    while cluster.with(sender, |node, now| node.broadcasts_mut(now).send_with(options, b"t", payload)).is_err() {
         cluster.run_for(Duration::from_millis(5));
     }
 }
@@ -34,7 +34,7 @@ fn assert_catches_up(senders: &[u64], then: fn(&mut Cluster), lost: fn(u64) -> b
         resume_after(&mut cluster, |cluster| {
             cluster.run(10 * case);
             for _ in 0..MISSED / 20 {
-                senders.by_ref().take(20).for_each(|sender| publish(cluster, sender));
+                senders.by_ref().take(20).for_each(|sender| publish(cluster, sender, PAYLOAD));
                 cluster.step();
             }
             cluster.run(1);
@@ -43,7 +43,7 @@ fn assert_catches_up(senders: &[u64], then: fn(&mut Cluster), lost: fn(u64) -> b
 
         cluster.lost = lost;
         for sender in senders.take(LATER) {
-            publish(&mut cluster, sender);
+            publish(&mut cluster, sender, PAYLOAD);
             cluster.run_for(Duration::from_millis(200));
         }
         cluster.run(35);
@@ -75,4 +75,37 @@ fn the_backlog_of_a_restarted_sender_arrives() {
 #[test]
 fn the_backlogs_of_a_restarted_sender_and_of_others_arrive() {
     assert_catches_up(&[SENDER, 2, 4], restart_sender, |number| is_lost(number, 10));
+}
+
+/// The messages of the second generation fill the reorder buffer while those of the first are still being fetched.
+#[test]
+fn the_backlogs_of_two_generations_arrive_after_a_partition() {
+    let send_many = |cluster: &mut Cluster, count: usize| {
+        for _ in 0..count / 50 {
+            (0..50).for_each(|_| publish(cluster, SENDER, b"short"));
+            cluster.run_for(Duration::from_millis(10));
+        }
+    };
+    for (case, stream) in [(0, Some(65_536)), (1, None), (5, Some(65_536))] {
+        let mut config = Config::lan();
+        config.transport.stream = stream;
+        let mut cluster = Cluster::joined(3, &config);
+        cluster.run(3 + case);
+        cluster.cut = |a, b| (a == ABSENT) != (b == ABSENT);
+        send_many(&mut cluster, 6000);
+        cluster.run(1);
+        restart_sender(&mut cluster);
+        send_many(&mut cluster, 6000);
+        cluster.run(2 * case);
+
+        cluster.cut = |_, _| false;
+        cluster.lost = |number| is_lost(number, 30);
+        for _ in 0..40 {
+            send_many(&mut cluster, 50);
+            cluster.run_for(Duration::from_millis(100));
+        }
+        cluster.run(45);
+        assert_eq!(gaps(&cluster, ABSENT), [], "case {case}");
+        assert_eq!(delivered(&cluster, ABSENT).len(), 14_000, "case {case}");
+    }
 }

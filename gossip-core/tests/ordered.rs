@@ -113,8 +113,8 @@ fn a_backlog_is_delivered_without_the_messages_that_no_peer_has() {
         inject(&mut cluster, origin, *sequence, ordered(1));
     }
 
-    // Node 1 waits once for each of the two holes. The messages behind them exceed its reorder buffer.
-    cluster.run(16);
+    // Node 1 waits up to twice `ordered_wait` for each of the two holes. The messages behind them exceed its buffer.
+    cluster.run(24);
     assert_eq!(numbers(&cluster, 1), stored);
 }
 

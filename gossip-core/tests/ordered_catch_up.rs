@@ -163,6 +163,24 @@ fn a_new_member_gets_the_history_before_a_new_ordered_message() {
 }
 
 #[test]
+fn a_backlog_whose_start_has_expired_arrives_although_new_messages_crowd_the_buffer() {
+    let mut cluster = Cluster::joined(2, &Config::lan());
+    send_backlog(&mut cluster, "expired");
+    cluster.run(70);
+    send_backlog(&mut cluster, "old");
+    cluster.run(25);
+
+    restart(&mut cluster, ABSENT, 1, SENDER);
+    cluster.until(10, "it has a link", |cluster| cluster.nodes[&ABSENT].neighbours().count() > 0);
+    for _ in 0..50 {
+        (0..10).for_each(|_| send(&mut cluster, ordered(), &"new".repeat(300)));
+        cluster.run_for(Duration::from_millis(1));
+    }
+    cluster.run(20);
+    assert_eq!(delivered(&cluster, ABSENT).len(), 1500);
+}
+
+#[test]
 fn only_the_first_ordered_message_after_a_restart_waits_and_only_briefly() {
     let mut cluster = Cluster::joined(3, &Config::lan());
     let mut assert_arrives = |generation: Option<u64>, options: SendOptions<'_>, text: &str, within: u64| {

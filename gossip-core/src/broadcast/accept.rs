@@ -203,7 +203,11 @@ impl<P: Peer> Broadcast<P> {
     ) {
         let is_cancellation = matches!(wire.body, Body::Withdrawn { back: 1.. });
         let message = StoredMessage::new(cx.now, id, wire.class, &wire.body);
+        // Even a message that is dropped shows that the backlog is still available.
+        self.order.extend_wait_for_backlog(cx.now, id);
         if self.is_too_early(cx, &message, AGE_UNIT * u32::from(wire.age)) {
+            // Anti-entropy must not back off, because it has to fetch the message again.
+            self.walk.idle_walks = 0;
             return;
         }
         let Some(index) = self.accept_message(cx, message, wire.age, Some(last_hop)) else {
@@ -221,7 +225,6 @@ impl<P: Peer> Broadcast<P> {
             let kind = if is_cancellation { MessageKind::Cancellation } else { MessageKind::Ordinary };
             self.deliver_if_wanted(cx, index, kind);
         }
-        self.order.extend_wait_for_backlog(cx.now, id);
     }
 
     /// Delivers a message to the application, if it has content and this node subscribes to its topic.

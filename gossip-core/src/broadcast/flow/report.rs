@@ -1,6 +1,7 @@
 //! The receiver's side of flow control: reports to a publisher which messages have arrived and how far local readers
 //! lag.
 
+use core::num::NonZeroU64;
 use core::time::Duration;
 
 use crate::broadcast::log::Retention;
@@ -58,6 +59,9 @@ impl<P: Peer> Broadcast<P> {
             }
             if len > 0 {
                 origin.asked = Some(cx.now);
+                // Only anti-entropy can fetch the messages that the origin has released.
+                let released = origin.missing(1, question.released).next();
+                origin.unrequested = released.and_then(NonZeroU64::new);
             }
             if question.confirmed < question.released {
                 self.log.holes_at.get_or_insert(cx.now + CHECK_INTERVAL);

@@ -296,6 +296,11 @@ impl Log {
         self.record(id).is_some_and(|origin| origin.last_ordered == 0)
     }
 
+    /// Returns how far a message is ahead of the last delivered ordered message of its generation.
+    pub(crate) fn distance_from_ordered(&self, id: MessageId) -> u64 {
+        id.sequence.saturating_sub(self.record(id).map_or(0, |origin| origin.last_ordered))
+    }
+
     /// Records the delivery of an ordered message.
     pub(crate) fn record_ordered(&mut self, id: MessageId) {
         if let Some(origin) = self.record_mut(id) {

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::num::NonZeroU64;
 use core::time::Duration;
 
 use crate::identity::{Identity, NodeId};
@@ -54,6 +55,8 @@ pub(crate) struct Origin {
     pub(crate) heard: Instant,
     /// When this node last requested any of the origin's messages.
     pub(crate) asked: Option<Instant>,
+    /// The first missing message that the request did not cover.
+    pub(crate) unrequested: Option<NonZeroU64>,
     pub(super) pass: Pass,
     /// The flow control progress, or `None` until the origin sends its first progress query.
     pub(crate) progress: Option<Box<Progress>>,
@@ -103,6 +106,7 @@ impl Origin {
             window: Window::new(MAX_SEQUENCE_GAP),
             heard: now,
             asked: None,
+            unrequested: None,
             pass: Pass::default(),
             progress: None,
             loss: None,

@@ -11,6 +11,7 @@ use gossip_collections::{BTreeMap, BTreeSet, SmallVec, sort};
 
 use super::log::gaps::report_gap;
 use super::message::{HistoryIndex, StoredMessage};
+use super::pull::MAX_PULLED;
 use super::{Broadcast, Message, MessageId, timing};
 use crate::event::Event;
 use crate::peer::Peer;
@@ -25,6 +26,10 @@ const OVERHEAD: usize = 192;
 /// Maximum number of earlier missing messages that an ordered message waits for when its exact dependencies are
 /// unknown. They are unknown if the preceding ordered message arrived without its content.
 const MAX_IMPLICIT_DEPENDENCIES: usize = 16;
+
+/// How far a backlog may run ahead of the delivery once the buffer is crowded, in sequence numbers. A lost message can
+/// be requested again within this distance.
+const BACKLOG_WINDOW: u64 = 4 * MAX_PULLED as u64;
 
 #[derive(Debug)]
 struct Buffered {
@@ -69,7 +74,7 @@ impl ReorderBuffer {
         &self.waiting
     }
 
-    /// Handles a new message. The next buffered message of its origin, if any, waits for the rest of the backlog.
+    /// Handles an arriving message. The next buffered message of its origin waits for the rest of the backlog.
     pub(super) fn extend_wait_for_backlog(&mut self, now: Instant, id: MessageId) {
         let next = self.waiting.range((Bound::Excluded(id), Bound::Unbounded)).next().map(|(next, _)| *next);
         let next_of_origin = next.filter(|next| next.origin == id.origin);
@@ -78,8 +83,17 @@ impl ReorderBuffer {
         }
     }
 
-    /// Returns the sequence number of the last buffered message before `id` in the same generation.
-    pub(super) fn last_sequence_before(&self, id: MessageId) -> Option<u64> {
+    /// Whether the buffer has space only for the next few messages of a backlog. `limit` is its size.
+    fn is_crowded(&self, limit: usize) -> bool {
+        self.bytes > limit / 4
+    }
+
+    /// Returns the sequence number below which missing messages have been overtaken, given that all before `id` were
+    /// requested. That is the last buffered message, or `id` itself if the buffer may have dropped some.
+    pub(super) fn overtaken_before(&self, id: MessageId, limit: usize) -> Option<u64> {
+        if self.is_crowded(limit) {
+            return Some(id.sequence);
+        }
         self.waiting.range(MessageId { sequence: 0, ..id }..id).next_back().map(|(last, _)| last.sequence)
     }
 
@@ -132,21 +146,28 @@ fn least_of_origin(id: MessageId) -> MessageId {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Whether to drop an out-of-order message because the buffer is full.
+    /// Whether to drop an out-of-order message because the buffer is filling up.
     ///
     /// If the message is old enough for anti-entropy, or the origin is retaining it for this node, it is better to
     /// fetch the message again later than to deliver it without its predecessors.
     pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &StoredMessage, age: Duration) -> bool {
         let StoredMessage::Content(message, _) = held else { return false };
-        // Start dropping messages when the buffer is three quarters full. The last quarter is reserved for messages
-        // that may not be available again.
-        if self.order.bytes + message.len() + OVERHEAD <= cx.config.broadcast.ordered_bytes / 4 * 3 {
+        let limit = cx.config.broadcast.ordered_bytes;
+        if !self.order.is_crowded(limit) {
             return false;
         }
         let Some(previous) = message.order().and_then(|(previous, _)| previous) else { return false };
-        let is_in_digests = cx.config.broadcast.repair && age >= timing::settled_after(cx);
-        let is_available = is_in_digests || self.log.kept_by_origin_at(previous).is_some();
-        is_available && (!self.log.knows(previous) || self.is_awaited(previous))
+        // The last quarter of the buffer is reserved for new messages, which may not be available again. A backlog
+        // leaves them more, except for its next few messages.
+        let is_nearly_full = self.order.bytes + message.len() + OVERHEAD > limit / 4 * 3;
+        let exceeds_share = if cx.config.broadcast.repair && age >= timing::settled_after(cx) {
+            // Keep the earliest message. If no peer has its predecessor, the backlog begins with it after the wait.
+            let is_earliest = self.order.first_up_to(message.id).is_none();
+            !is_earliest && (is_nearly_full || self.log.distance_from_ordered(message.id) > BACKLOG_WINDOW)
+        } else {
+            is_nearly_full && self.log.kept_by_origin_at(previous).is_some()
+        };
+        exceeds_share && (!self.log.knows(previous) || self.is_awaited(previous))
     }
 
     /// Delivers a received message, or buffers it if any of its dependencies is undelivered.
