@@ -1,12 +1,11 @@
 //! A member that lags behind delivers all the ordered messages that its peers still have, even across restarts.
 
-#![cfg(feature = "broadcast")]
-
 use core::time::Duration;
 
 use gossip_core::Config;
 use gossip_core::broadcast::SendOptions;
 
+use super::resume_after;
 use crate::cluster::Cluster;
 use crate::restarted_sender::{ABSENT, SENDER, delivered, gaps, restart, send};
 
@@ -53,30 +52,7 @@ fn a_lagging_member_gets_the_ordered_messages_of_both_generations() {
     }
 }
 
-/// Restarts the absent member from its member record, as a data directory does, after `missed` has run without it.
-#[cfg(feature = "kv")]
-pub(crate) fn resume_after(cluster: &mut Cluster, missed: impl FnOnce(&mut Cluster)) {
-    use gossip_core::internal::NodeJournalExt as _;
-
-    let now = cluster.now;
-    let record = cluster.node(ABSENT).member_record(now);
-    cluster.crash(ABSENT);
-    missed(cluster);
-
-    let now = cluster.now;
-    let date = cluster.node(2).wall_clock(now);
-    cluster.start(ABSENT, 2, cluster.nodes[&2].config().clone());
-    cluster.events.remove(&ABSENT);
-    let node = cluster.node(ABSENT);
-    node.handle_wall_clock(now, date);
-    let mut recovery = node.recover(now);
-    recovery.record(&record).unwrap();
-    recovery.finish();
-    node.join(now, 2).unwrap();
-}
-
 #[test]
-#[cfg(feature = "kv")]
 fn a_member_that_restarts_too_gets_the_ordered_messages_of_both_generations() {
     for (count, delay) in [(1, 0), (1, 100), (200, 0), (200, 100), (500, 0)] {
         let mut cluster = Cluster::joined(4, &Config::lan());
@@ -99,7 +75,6 @@ fn send_backlog(cluster: &mut Cluster, text: &str) {
 }
 
 #[test]
-#[cfg(feature = "kv")]
 fn a_member_that_resumes_fetches_its_backlog_at_full_speed() {
     let mut cluster = Cluster::joined(4, &Config::lan());
     cluster.run(10);
@@ -117,7 +92,6 @@ fn slow_to_catch_up() -> Cluster {
 }
 
 #[test]
-#[cfg(feature = "kv")]
 fn an_ordered_message_waits_for_an_earlier_generation_that_is_still_being_pulled() {
     let mut cluster = slow_to_catch_up();
     resume_after(&mut cluster, |cluster| {

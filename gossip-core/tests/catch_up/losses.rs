@@ -1,14 +1,12 @@
 //! Packet loss does not make a member skip a backlog of ordered messages that is larger than its reorder buffer.
 
-#![cfg(all(feature = "broadcast", feature = "kv"))]
-
 use core::time::Duration;
 
 use gossip_core::Config;
 use gossip_core::broadcast::SendOptions;
 
+use super::resume_after;
 use crate::cluster::{Cluster, is_lost};
-use crate::ordered_catch_up::resume_after;
 use crate::restarted_sender::{ABSENT, SENDER, delivered, gaps, restart};
 
 /// Number of messages that are published while the member is down. They are four times its reorder buffer.

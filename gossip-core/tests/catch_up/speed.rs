@@ -1,7 +1,5 @@
 //! A member that lags far behind fetches its backlog before the history expires.
 
-#![cfg(feature = "broadcast")]
-
 use core::time::Duration;
 
 use gossip_core::Config;
