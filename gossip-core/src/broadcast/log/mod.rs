@@ -1,10 +1,12 @@
 //! Tracks the sequence numbers received from each publisher (*origin*), to detect duplicates and gaps, and caches
 //! recent messages in the history.
 
+mod digests;
 mod former;
 pub(super) mod gaps;
 pub(super) mod heads;
 pub(super) mod history;
+mod ordered;
 pub(super) mod origin;
 mod overdue;
 pub(super) mod retained;
@@ -12,10 +14,9 @@ mod schedule;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::ops::Bound;
 use core::time::Duration;
 
-use gossip_collections::{BTreeMap, SmallVec};
+use gossip_collections::BTreeMap;
 
 use self::gaps::{CHECK_INTERVAL, EVICTED_TIMEOUT};
 use self::heads::exchange::Exchange;
@@ -32,8 +33,6 @@ use crate::protocol::Cx;
 use crate::random::{MapHasher, Rng};
 use crate::time::Instant;
 use crate::window::MAX_SEQUENCE_GAP;
-use crate::wire::broadcast::{Announcement, ShortId};
-use crate::wire::{Item as _, Writer};
 
 #[derive(Debug)]
 pub(crate) struct Log {
@@ -270,58 +269,6 @@ impl Log {
         to_ask
     }
 
-    /// Whether a late ordered message falls within a gap that has already been reported.
-    pub(crate) fn is_in_ordered_gap(&self, id: MessageId) -> bool {
-        self.record(id).is_some_and(|origin| (origin.ordered_gap.0..=origin.ordered_gap.1).contains(&id.sequence))
-    }
-
-    /// Whether an ordered message is too late because a later one from its origin, in any generation, has been
-    /// delivered.
-    pub(crate) fn is_after_its_successor(&self, id: MessageId) -> bool {
-        let Some(latest) = self.origins.get(&id.origin) else { return false };
-        latest.record(id.generation).is_some_and(|origin| origin.last_ordered > id.sequence)
-            || latest.records().any(|other| other.generation > id.generation && other.last_ordered > 0)
-    }
-
-    /// Returns the missing sequence numbers between the last delivered ordered message and `id`.
-    pub(crate) fn missing_before(&self, id: MessageId) -> impl Iterator<Item = u64> + '_ {
-        self.record(id).into_iter().flat_map(move |origin| {
-            let first = origin.from.max(origin.last_ordered.saturating_add(1));
-            origin.missing(first, id.sequence.saturating_sub(1))
-        })
-    }
-
-    /// Whether no ordered message of the same generation has been delivered yet.
-    pub(crate) fn is_first_ordered(&self, id: MessageId) -> bool {
-        self.record(id).is_some_and(|origin| origin.last_ordered == 0)
-    }
-
-    /// Returns how far a message is ahead of the last delivered ordered message of its generation.
-    pub(crate) fn distance_from_ordered(&self, id: MessageId) -> u64 {
-        id.sequence.saturating_sub(self.record(id).map_or(0, |origin| origin.last_ordered))
-    }
-
-    /// Records the delivery of an ordered message.
-    pub(crate) fn record_ordered(&mut self, id: MessageId) {
-        if let Some(origin) = self.record_mut(id) {
-            origin.last_ordered = origin.last_ordered.max(id.sequence);
-        }
-    }
-
-    /// Checks for a gap before the ordered message `id`. If its predecessor `previous` is missing, records the gap and
-    /// returns the sequence number just before the gap. Messages that precede the first one seen from the origin do not
-    /// count as a gap.
-    pub(crate) fn ordered_gap(&mut self, id: MessageId, previous: MessageId) -> Option<u64> {
-        let is_known = self.knows(previous);
-        let origin = self.record_mut(id)?;
-        let last = origin.last_ordered.max(origin.from.saturating_sub(1));
-        (previous.sequence > last && !is_known).then(|| {
-            let first = if origin.ordered_gap.0 == 0 { last + 1 } else { origin.ordered_gap.0 };
-            origin.ordered_gap = (first, previous.sequence);
-            last
-        })
-    }
-
     /// Returns or creates the record for one generation of a publisher. Returns `None` if the table is full, or if the
     /// generation is so old that its record has been dropped permanently.
     pub(crate) fn origin(
@@ -382,96 +329,4 @@ impl Log {
             }
         }
     }
-
-    /// Marks the messages that have become old enough to appear in digests and the fingerprint.
-    pub(crate) fn age(&mut self, now: Instant, retention: &Retention) {
-        let after = retention.settled_after;
-        let young = now.saturating_sub(after) + Duration::from_micros(u64::from(after.is_zero()));
-        while let Some(id) = self.history.next_aged(young) {
-            if let Some(origin) = self.record_mut(id) {
-                origin.last_aged = origin.last_aged.max(id.sequence);
-            }
-            if self.origins.get(&id.origin).is_none_or(|latest| latest.generation != id.generation) {
-                self.history.exclude_from_fingerprint([id].into_iter());
-            }
-        }
-    }
-
-    /// Returns the fingerprint of the history. If two members' fingerprints keep matching, they hold the same messages.
-    pub(crate) fn fingerprint(&mut self, now: Instant, retention: &Retention) -> u32 {
-        self.forget_old(now, retention);
-        self.age(now, retention);
-        self.history.fingerprint(now, retention.compared_until())
-    }
-
-    /// Whether a member with this fingerprint appears to hold the same messages as this node. Messages enter and leave
-    /// the fingerprint by age, and members measure slightly different ages for the same message. A difference is
-    /// therefore ignored if messages near either age limit explain it.
-    pub(crate) fn agrees(&mut self, now: Instant, retention: &Retention, fingerprint: u32) -> bool {
-        let difference = self.fingerprint(now, retention) ^ fingerprint;
-        let skew = timing::skew(retention.settled_after);
-        let changes = [retention.settled_after, retention.compared_until()].into_iter().flat_map(|age| {
-            self.history.arrived(Moment::before(now, age + skew), Moment::before(now, age.saturating_sub(skew)))
-        });
-        difference == 0 || is_xor_of_subset(difference, changes)
-    }
-
-    /// Whether the fingerprint is stable: no message has arrived recently, and none is near the age at which it leaves
-    /// the fingerprint.
-    pub(crate) fn is_steady(&self, now: Instant, retention: &Retention) -> bool {
-        let recent = (Duration::ZERO, timing::recent_given(retention.settled_after));
-        let leaving = (retention.compared_until(), retention.settled_after * 2);
-        [recent, leaving].into_iter().all(|(age, margin)| {
-            let from = Moment::before(now, age.saturating_add(margin));
-            self.history.arrived(from, Moment::before(now, age) + margin).next().is_none()
-        })
-    }
-
-    /// Returns the stored sequence range of each origin and generation, in ascending order from `start`.
-    pub(crate) fn digest_from(&self, start: Option<Identity>) -> impl Iterator<Item = Announcement> {
-        let origins = self.origins.range(start.map_or(NodeId::from_bytes([0; 16]), |start| start.id)..);
-        let entries = origins.flat_map(|(id, latest)| {
-            let records = latest.former.iter().filter(|record| record.has_application_messages).chain([&**latest]);
-            records.filter(|record| record.has_messages_to_announce()).map(|record| record.announcement(*id))
-        });
-        entries.filter(move |entry| Some(entry.origin) >= start)
-    }
-
-    /// Writes the stored sequence ranges of as many origins as fit, continuing where the previous digest ended.
-    pub(crate) fn write_digest(&mut self, tag: u8, packet: &mut Writer<'_>) {
-        let last = self.announced;
-        let circle = self.origins.range((Bound::Excluded(last), Bound::Unbounded)).chain(self.origins.range(..=last));
-        let mut held = circle.filter(|(_, origin)| origin.has_messages_to_announce());
-        let announced = &mut self.announced;
-        let written = packet.list(tag, |w| {
-            let Some((id, origin)) = held.next() else { return Ok(false) };
-            origin.announcement(*id).write(w)?;
-            *announced = *id;
-            Ok(true)
-        });
-        if written == 0 {
-            // Send the digest even if it is empty, since a member without messages has the most to catch up on.
-            _ = packet.section(tag, |_| Ok(()));
-        }
-    }
-}
-
-/// Maximum number of short ids that may be combined to explain a fingerprint difference. Fingerprints have 32 bits, so
-/// 32 ids would explain almost any difference by chance.
-const MAX_CHANGES: usize = 12;
-
-/// Whether `difference` is the XOR of a subset of `ids`, determined by Gaussian elimination.
-fn is_xor_of_subset(difference: u32, ids: impl Iterator<Item = ShortId>) -> bool {
-    let reduce = |id: u32, basis: &[u32]| basis.iter().fold(id, |id, one| id.min(id ^ one));
-    let mut basis: SmallVec<u32, MAX_CHANGES> = SmallVec::new();
-    for (count, id) in ids.enumerate() {
-        if count == MAX_CHANGES {
-            return false;
-        }
-        let id = reduce(id.0, &basis);
-        if id != 0 {
-            basis.push(id);
-        }
-    }
-    reduce(difference, &basis) == 0
 }
