@@ -106,7 +106,13 @@ fn inject(cluster: &mut Cluster, origin: Identity, sequence: u64, body: Body<'_>
 
 #[test]
 fn a_backlog_is_delivered_without_the_messages_that_no_peer_has() {
-    let mut cluster = linked(2, &Config::lan());
+    let mut cluster = Cluster::joined(1, &Config::lan());
+    // Node 2 has no peer from which to fetch a message again, so it needs space for all of them.
+    let mut roomy = Config::lan();
+    roomy.broadcast.ordered_bytes = 4 << 20;
+    cluster.start(2, 1, roomy);
+    cluster.with(2, |node, now| node.join(now, 1)).unwrap();
+    cluster.run(5);
     let origin = Identity::new(id(9), 1);
     let stored: Vec<u64> = (101..=200).chain(301..=10_000).collect();
     for sequence in &stored {

@@ -116,8 +116,8 @@ pub struct BroadcastConfig {
     /// backlog is arriving. Default 5 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub ordered_wait: Duration,
-    /// Maximum size of the reorder buffer in bytes: at least 16 KiB, default 1 MiB. When it is full, the oldest
-    /// messages are delivered without waiting for their predecessors.
+    /// Maximum size of the reorder buffer in bytes: at least 16 KiB, default 1 MiB. When it is full, messages are
+    /// fetched again later. Without `repair`, the oldest are delivered without waiting for their predecessors.
     pub ordered_bytes: usize,
     /// Maximum number of origins (publishers) whose sequence numbers are tracked: at least 16, default 16 384. At the
     /// limit, an origin with no cached messages is evicted. If there is no such origin, messages from a new origin are

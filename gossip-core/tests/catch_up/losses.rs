@@ -3,9 +3,8 @@
 use core::time::Duration;
 
 use gossip_core::Config;
-use gossip_core::broadcast::SendOptions;
 
-use super::resume_after;
+use super::{publish, resume_after};
 use crate::cluster::{Cluster, is_lost};
 use crate::restarted_sender::{ABSENT, SENDER, delivered, gaps, restart};
 
@@ -14,14 +13,6 @@ const MISSED: usize = 4000;
 /// Number of messages that are published while the member catches up.
 const LATER: usize = 60;
 const PAYLOAD: &[u8] = &[b'x'; 800];
-
-/// Publishes an ordered message, and waits while the sender is busy.
-fn publish(cluster: &mut Cluster, sender: u64, payload: &[u8]) {
-    let options = SendOptions::new().ordered();
-    while cluster.with(sender, |node, now| node.broadcasts_mut(now).send_with(options, b"t", payload)).is_err() {
-        cluster.run_for(Duration::from_millis(5));
-    }
-}
 
 /// Restarts a member after it has missed the messages of these senders. `then` runs just before the restart.
 fn assert_catches_up(senders: &[u64], then: fn(&mut Cluster), lost: fn(u64) -> bool) {

@@ -2,14 +2,26 @@
 
 #![cfg(all(feature = "broadcast", feature = "kv"))]
 
+mod floods;
 mod losses;
 mod order;
 mod speed;
 
+use core::time::Duration;
+
+use gossip_core::broadcast::SendOptions;
 use gossip_core::internal::NodeJournalExt as _;
 
 use crate::cluster::Cluster;
 use crate::restarted_sender::ABSENT;
+
+/// Publishes an ordered message, and waits while the sender is busy.
+fn publish(cluster: &mut Cluster, sender: u64, payload: &[u8]) {
+    let options = SendOptions::new().ordered();
+    while cluster.with(sender, |node, now| node.broadcasts_mut(now).send_with(options, b"t", payload)).is_err() {
+        cluster.run_for(Duration::from_millis(5));
+    }
+}
 
 /// Restarts the absent member from its member record, as a data directory does, after `missed` has run without it.
 fn resume_after(cluster: &mut Cluster, missed: impl FnOnce(&mut Cluster)) {

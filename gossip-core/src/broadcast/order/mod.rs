@@ -1,18 +1,19 @@
 //! FIFO and causal delivery. An ordered message is buffered, for a limited time, until its sender's earlier messages
 //! and its explicit dependencies have been delivered (Birman, Schiper and Stephenson, TOCS 1991).
 
+mod admission;
 mod restarts;
 
 use alloc::vec::Vec;
 use core::ops::Bound;
+#[cfg(feature = "kv")]
 use core::time::Duration;
 
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec, sort};
 
 use super::log::gaps::report_gap;
-use super::message::{HistoryIndex, StoredMessage};
-use super::pull::MAX_PULLED;
-use super::{Broadcast, Message, MessageId, timing};
+use super::message::HistoryIndex;
+use super::{Broadcast, Message, MessageId};
 use crate::event::Event;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -26,10 +27,6 @@ const OVERHEAD: usize = 192;
 /// Maximum number of earlier missing messages that an ordered message waits for when its exact dependencies are
 /// unknown. They are unknown if the preceding ordered message arrived without its content.
 const MAX_IMPLICIT_DEPENDENCIES: usize = 16;
-
-/// How far a backlog may run ahead of the delivery once the buffer is crowded, in sequence numbers. A lost message can
-/// be requested again within this distance.
-const BACKLOG_WINDOW: u64 = 4 * MAX_PULLED as u64;
 
 #[derive(Debug)]
 struct Buffered {
@@ -83,20 +80,6 @@ impl ReorderBuffer {
         }
     }
 
-    /// Whether the buffer has space only for the next few messages of a backlog. `limit` is its size.
-    fn is_crowded(&self, limit: usize) -> bool {
-        self.bytes > limit / 4
-    }
-
-    /// Returns the sequence number below which missing messages have been overtaken, given that all before `id` were
-    /// requested. That is the last buffered message, or `id` itself if the buffer may have dropped some.
-    pub(super) fn overtaken_before(&self, id: MessageId, limit: usize) -> Option<u64> {
-        if self.is_crowded(limit) {
-            return Some(id.sequence);
-        }
-        self.waiting.range(MessageId { sequence: 0, ..id }..id).next_back().map(|(last, _)| last.sequence)
-    }
-
     fn hold(&mut self, waiting: Buffered) {
         let id = waiting.message.id;
         // The message may have been evicted from the history and then received again.
@@ -146,30 +129,6 @@ fn least_of_origin(id: MessageId) -> MessageId {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Whether to drop an out-of-order message because the buffer is filling up.
-    ///
-    /// If the message is old enough for anti-entropy, or the origin is retaining it for this node, it is better to
-    /// fetch the message again later than to deliver it without its predecessors.
-    pub(super) fn is_too_early(&self, cx: &Cx<'_, P>, held: &StoredMessage, age: Duration) -> bool {
-        let StoredMessage::Content(message, _) = held else { return false };
-        let limit = cx.config.broadcast.ordered_bytes;
-        if !self.order.is_crowded(limit) {
-            return false;
-        }
-        let Some(previous) = message.order().and_then(|(previous, _)| previous) else { return false };
-        // The last quarter of the buffer is reserved for new messages, which may not be available again. A backlog
-        // leaves them more, except for its next few messages.
-        let is_nearly_full = self.order.bytes + message.len() + OVERHEAD > limit / 4 * 3;
-        let exceeds_share = if cx.config.broadcast.repair && age >= timing::settled_after(cx) {
-            // Keep the earliest message. If no peer has its predecessor, the backlog begins with it after the wait.
-            let is_earliest = self.order.first_up_to(message.id).is_none();
-            !is_earliest && (is_nearly_full || self.log.distance_from_ordered(message.id) > BACKLOG_WINDOW)
-        } else {
-            is_nearly_full && self.log.kept_by_origin_at(previous).is_some()
-        };
-        exceeds_share && (!self.log.knows(previous) || self.is_awaited(previous))
-    }
-
     /// Delivers a received message, or buffers it if any of its dependencies is undelivered.
     pub(super) fn deliver(&mut self, cx: &mut Cx<'_, P>, index: HistoryIndex, message: Message) {
         let Some(short) = self.log.history.short(index) else { return };
@@ -348,12 +307,17 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
+    /// Returns the predecessor of a buffered message, if it has not arrived.
+    fn missing_predecessor(&self, id: MessageId) -> Option<MessageId> {
+        let (previous, _) = self.order.waiting.get(&id)?.message.order()?;
+        previous.filter(|previous| !self.log.knows(*previous))
+    }
+
     /// Whether a message is waiting for a backlog that is still arriving, or for a predecessor that the origin retains
     /// and is still trying to deliver.
     fn is_being_repaired(&self, cx: &Cx<'_, P>, id: MessageId) -> bool {
         let Some(waiting) = self.order.waiting.get(&id) else { return false };
-        let missing = waiting.message.order().and_then(|(previous, _)| previous).filter(|id| !self.log.knows(*id));
-        let kept_at = missing.and_then(|previous| self.log.kept_by_origin_at(previous));
+        let kept_at = self.missing_predecessor(id).and_then(|previous| self.log.kept_by_origin_at(previous));
         // The catch-up fetches one origin after the other, so it may have yet to reach this one. It cannot help once the
         // message has left the history, because the dependencies are older.
         let catch_up_at = self.walk.backlog_at.filter(|_| self.log.history.find(id).is_some());
