@@ -5,10 +5,11 @@ use serde_json::{Value, json};
 
 /// Starts two agents that wrote keys in earlier runs, before they met, and that compare them only on request.
 fn apart(site: &Site) -> (Agent, Agent) {
-    // An agent that gets no CPU time for two probe intervals would fetch what it has missed.
+    // An agent that gets no CPU time for half of the probe timeout would fetch what it has missed.
     let file = site.configure("[broadcast]\nenabled = false\n[kv]\nsync_interval = \"1h\"\n");
     let settings = std::fs::read_to_string(file).unwrap();
-    site.file("gossip.toml", settings.replace("[membership]", "[membership]\nprobe_interval = \"5s\""));
+    let slow_probes = "[membership]\nprobe_interval = \"30s\"\nprobe_timeout = \"10s\"";
+    site.file("gossip.toml", settings.replace("[membership]", slow_probes));
     let started = |name: &str| site.start(name, &["--data-dir", &site.arg(&format!("{name}-data"))]);
     for name in ["a", "b"] {
         let agent = started(name);
