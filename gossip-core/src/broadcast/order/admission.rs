@@ -1,6 +1,6 @@
 //! Decides which out-of-order messages enter the reorder buffer.
 //!
-//! An overflow makes the buffer skip missing messages for good, whereas a dropped message can be fetched again. The
+//! An overflow makes the buffer skip missing messages permanently, whereas a dropped message can be fetched again. The
 //! buffer therefore drops messages as it fills up, beginning with those that are needed last.
 
 use core::time::Duration;
