@@ -106,11 +106,11 @@ fn inject(cluster: &mut Cluster, origin: Identity, sequence: u64, body: Body<'_>
 
 #[test]
 fn a_backlog_is_delivered_without_the_messages_that_no_peer_has() {
-    let mut cluster = Cluster::joined(1, &Config::lan());
+    let mut small = Config::lan();
+    small.broadcast.ordered_bytes = 1 << 20;
+    let mut cluster = Cluster::joined(1, &small);
     // Node 2 has no peer from which to fetch a message again, so it needs space for all of them.
-    let mut roomy = Config::lan();
-    roomy.broadcast.ordered_bytes = 4 << 20;
-    cluster.start(2, 1, roomy);
+    cluster.start(2, 1, Config::lan());
     cluster.with(2, |node, now| node.join(now, 1)).unwrap();
     cluster.run(5);
     let origin = Identity::new(id(9), 1);
@@ -119,9 +119,32 @@ fn a_backlog_is_delivered_without_the_messages_that_no_peer_has() {
         inject(&mut cluster, origin, *sequence, ordered(1));
     }
 
-    // Node 1 waits up to twice `ordered_wait` for each of the two holes. The messages behind them exceed its buffer.
+    // Node 1 waits for each of the two holes. The messages behind them exceed its buffer.
     cluster.run(24);
     assert_eq!(numbers(&cluster, 1), stored);
+}
+
+#[test]
+fn each_hole_is_awaited_for_the_configured_time_after_its_last_progress() {
+    let mut cluster = linked(2, &Config::lan());
+    let origin = Identity::new(id(9), 1);
+    inject(&mut cluster, origin, 1, ordered(0));
+    inject(&mut cluster, origin, 9, ordered(1));
+    inject(&mut cluster, origin, 6, ordered(1));
+    inject(&mut cluster, origin, 4, ordered(1));
+    cluster.run(1);
+    inject(&mut cluster, origin, 2, ordered(1));
+    cluster.run(2);
+    inject(&mut cluster, origin, 8, ordered(1));
+
+    cluster.run_for(Duration::from_millis(2900));
+    assert_eq!(numbers(&cluster, 2), [1, 2]);
+    cluster.run_for(Duration::from_millis(200));
+    assert_eq!(numbers(&cluster, 2), [1, 2, 4, 6]);
+    cluster.run_for(Duration::from_millis(1800));
+    assert_eq!(numbers(&cluster, 2), [1, 2, 4, 6]);
+    cluster.run_for(Duration::from_millis(200));
+    assert_eq!(numbers(&cluster, 2), [1, 2, 4, 6, 8, 9]);
 }
 
 #[test]

@@ -116,8 +116,11 @@ pub struct BroadcastConfig {
     /// backlog is arriving. Default 5 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub ordered_wait: Duration,
-    /// Maximum size of the reorder buffer in bytes: at least 16 KiB, default 1 MiB. When it is full, messages are
+    /// Maximum size of the reorder buffer in bytes: at least 16 KiB, default 32 MiB. When it is full, messages are
     /// fetched again later. Without `repair`, the oldest are delivered without waiting for their predecessors.
+    ///
+    /// A backlog may fill a quarter of the buffer, and a message counts for up to twice as much as in the history. With
+    /// less than 8 times `history_bytes`, the peers may therefore evict a backlog before this node has space for it.
     pub ordered_bytes: usize,
     /// Maximum number of origins (publishers) whose sequence numbers are tracked: at least 16, default 16 384. At the
     /// limit, an origin with no cached messages is evicted. If there is no such origin, messages from a new origin are
@@ -155,7 +158,7 @@ impl Default for BroadcastConfig {
             bulk_bytes: 64 << 20,
             max_unsent_bytes: 1 << 20,
             ordered_wait: Duration::from_secs(5),
-            ordered_bytes: 1 << 20,
+            ordered_bytes: 32 << 20,
             max_origins: 16_384,
             max_topics: 60,
             topics: Vec::new(),

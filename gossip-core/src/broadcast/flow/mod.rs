@@ -37,10 +37,10 @@ use crate::wire::tag;
 const MARK_PERCENT: u64 = 25;
 /// A member counts as lagging once its unread messages fill this percentage of the window.
 const LAG_PERCENT: u64 = 80;
-/// The publisher sends its first progress query after `broadcast.ordered_bytes / ORDERED_DIVISOR` bytes of ordered
-/// messages. The query tells receivers that the publisher retains these messages for retransmission. Receivers need to
-/// know this before their reorder buffers fill up.
-const ORDERED_DIVISOR: u64 = 16;
+/// The publisher sends its first progress query after this many bytes of ordered messages, or after a sixteenth of a
+/// small reorder buffer. The query tells receivers that the publisher retains these messages for retransmission.
+/// Receivers need to know this before their buffers fill up or their wait ends.
+const FIRST_QUERY_BYTES: u64 = 64 << 10;
 /// Maximum number of progress queries sent in one pass over the other members.
 const MAX_QUERIES: usize = 16;
 /// Minimum interval between progress queries to one member.
@@ -64,7 +64,7 @@ impl<P: Peer> Broadcast<P> {
         let window = &self.flow.window;
         let unmarked = window.after(window.mark);
         let needs_early_mark = window.mark == 0
-            && unmarked.bytes >= cx.config.broadcast.ordered_bytes as u64 / ORDERED_DIVISOR
+            && unmarked.bytes >= FIRST_QUERY_BYTES.min(cx.config.broadcast.ordered_bytes as u64 / 16)
             && self.last_ordered == Some(message.id());
         if needs_early_mark || unmarked.fills(cx.config, MARK_PERCENT) {
             self.set_mark(cx);

@@ -39,8 +39,8 @@ struct Buffered {
     expires_at: Option<Instant>,
     /// The minimum number of further rounds for which it waits for earlier generations (see [`restarts`]).
     rounds_left: u8,
-    /// When a message last arrived that lies between this one and the origin's previous buffered message.
-    backlog_at: Option<Instant>,
+    /// When this message arrived, or most recently one between it and the origin's previous buffered message.
+    progress_at: Instant,
 }
 
 /// Buffers ordered messages until their dependencies have been delivered.
@@ -76,7 +76,7 @@ impl ReorderBuffer {
         let next = self.waiting.range((Bound::Excluded(id), Bound::Unbounded)).next().map(|(next, _)| *next);
         let next_of_origin = next.filter(|next| next.origin == id.origin);
         if let Some(waiting) = next_of_origin.and_then(|next| self.waiting.get_mut(&next)) {
-            waiting.backlog_at = Some(now);
+            waiting.progress_at = now;
         }
     }
 
@@ -98,6 +98,12 @@ impl ReorderBuffer {
         Some(waiting)
     }
 
+    fn reschedule(&mut self, id: MessageId, due: Instant) {
+        let Some(waiting) = self.waiting.get_mut(&id) else { return };
+        self.due.remove(&(core::mem::replace(&mut waiting.due, due), id));
+        self.due.insert((due, id));
+    }
+
     /// Resolves a dependency, and returns the messages that it unblocks.
     fn resolve(&mut self, short: ShortId) -> SmallVec<MessageId, 1> {
         let least = MessageId { origin: crate::identity::NodeId::from_bytes([0; 16]), generation: 0, sequence: 0 };
@@ -116,6 +122,12 @@ impl ReorderBuffer {
     /// Returns the origin's first buffered message up to and including `id`, possibly from an earlier generation.
     fn first_up_to(&self, id: MessageId) -> Option<MessageId> {
         self.waiting.range(least_of_origin(id)..=id).next().map(|(first, _)| *first)
+    }
+
+    /// Returns the next buffered message of the same generation.
+    fn next_after(&self, id: MessageId) -> Option<MessageId> {
+        let next = self.waiting.range((Bound::Excluded(id), Bound::Unbounded)).next().map(|(next, _)| *next);
+        next.filter(|next| next.origin() == id.origin())
     }
 
     /// Returns the origin's last buffered message before `id`, possibly from an earlier generation.
@@ -161,7 +173,7 @@ impl<P: Peer> Broadcast<P> {
         missing.dedup();
         let due = cx.now + cx.config.broadcast.ordered_wait;
         let expires_at = self.log.history.expires_at(index);
-        let mut waiting = Buffered { message, short, missing, due, expires_at, rounds_left: 0, backlog_at: None };
+        let mut waiting = Buffered { message, short, missing, due, expires_at, rounds_left: 0, progress_at: cx.now };
         if awaits_earlier_generations {
             self.await_earlier_generations(cx, &mut waiting);
         }
@@ -299,10 +311,16 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             // Only an origin's first buffered message gives up. A later one would also skip everything in between.
-            if self.order.first_up_to(id) == Some(id) && !self.is_being_repaired(cx, id) {
+            if self.order.first_up_to(id) != Some(id) {
+                self.order.reschedule(id, cx.now + cx.config.broadcast.ordered_wait);
+            } else if let Some(due) = self.gives_up_at(cx, id).filter(|due| cx.now < *due) {
+                self.order.reschedule(id, due);
+            } else {
                 self.skip_dependencies(cx, id);
-            } else if let Some(waiting) = self.order.release(id) {
-                self.order.hold(Buffered { due: cx.now + cx.config.broadcast.ordered_wait, ..waiting });
+                // The message after the next hole has been waiting too, so its wait does not start again.
+                if let Some(next) = self.order.next_after(id) {
+                    self.order.reschedule(next, cx.now);
+                }
             }
         }
     }
@@ -313,16 +331,16 @@ impl<P: Peer> Broadcast<P> {
         previous.filter(|previous| !self.log.knows(*previous))
     }
 
-    /// Whether a message is waiting for a backlog that is still arriving, or for a predecessor that the origin retains
-    /// and is still trying to deliver.
-    fn is_being_repaired(&self, cx: &Cx<'_, P>, id: MessageId) -> bool {
-        let Some(waiting) = self.order.waiting.get(&id) else { return false };
+    /// Returns when a buffered message stops waiting. The wait continues while a backlog is arriving, or while the
+    /// origin retains the predecessor and is still trying to deliver it.
+    fn gives_up_at(&self, cx: &Cx<'_, P>, id: MessageId) -> Option<Instant> {
+        let waiting = self.order.waiting.get(&id)?;
         let kept_at = self.missing_predecessor(id).and_then(|previous| self.log.kept_by_origin_at(previous));
         // The catch-up fetches one origin after the other, so it may have yet to reach this one. It cannot help once the
         // message has left the history, because the dependencies are older.
         let catch_up_at = self.walk.backlog_at.filter(|_| self.log.history.find(id).is_some());
-        let repaired_at = kept_at.max(waiting.backlog_at).max(catch_up_at);
-        repaired_at.is_some_and(|at| cx.now < at + cx.config.broadcast.ordered_wait)
+        let progress_at = kept_at.into_iter().chain(catch_up_at).fold(waiting.progress_at, Instant::max);
+        Some(progress_at + cx.config.broadcast.ordered_wait)
     }
 }
 
@@ -347,7 +365,7 @@ mod tests {
                 due: Instant::from_micros(due),
                 expires_at: None,
                 rounds_left: 0,
-                backlog_at: None,
+                progress_at: Instant::ZERO,
             });
         }
         assert_eq!((order.due.len(), order.poll_timeout()), (1, Some(Instant::from_micros(2))));
