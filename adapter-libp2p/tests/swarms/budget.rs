@@ -87,13 +87,21 @@ async fn all_messages_arrive_within_a_limit_of_the_swarm_alone() {
     exchange_messages(&cluster(sized(6, 8), || patient(None, Some(sized(4, 5)))).await).await;
 }
 
+/// Like [`patient`], but a stalled machine does not make connections look dead, so only the budget closes any.
+fn without_redials(budget: Option<usize>) -> Settings {
+    let mut settings = patient(budget, None);
+    settings.config.node.membership.probe_interval = Duration::from_secs(6);
+    settings.config.node.membership.probe_timeout = Duration::from_secs(3);
+    settings
+}
+
 #[tokio::test]
 async fn connections_of_other_behaviours_stay_open_even_if_they_fill_the_budget() {
     const CHAT: StreamProtocol = StreamProtocol::new("/chat");
-    let mut hub = patient(Some(6), None).start().await;
+    let mut hub = without_redials(Some(6)).start().await;
     let mut others = Vec::new();
     for _ in 0..8 {
-        others.push(patient(None, None).start().await);
+        others.push(without_redials(None).start().await);
     }
     let connections = |count| until_counted(&hub.handle, "a connection", move |it| it.transport().connections >= count);
 
