@@ -65,22 +65,37 @@ fn ordered_messages_arrive_in_order_despite_packet_loss() {
 }
 
 #[test]
-fn what_does_not_come_in_time_is_given_up_and_told_and_not_delivered_late() {
+fn an_outage_does_not_count_towards_the_wait() {
     let mut cluster = linked(3, &Config::lan());
     send(&mut cluster, 1, SendOptions::new().ordered());
     cluster.run(1);
     // Node 2 misses the second message, and hears nothing of it.
     cluster.cut = |a, b| a == 2 || b == 2;
     send(&mut cluster, 1, SendOptions::new().ordered());
-    cluster.run(4);
+    cluster.run(1);
     let third = send(&mut cluster, 1, SendOptions::new().ordered());
     inject(&mut cluster, Identity::new(third.origin, third.generation), 3, ordered(1));
+
+    cluster.run(60);
+    cluster.cut = |_, _| false;
+    cluster.run(20);
+    assert_eq!((numbers(&cluster, 2), gaps(&cluster, 2)), (vec![1, 2, 3], vec![]));
+}
+
+#[test]
+fn what_does_not_come_in_time_is_given_up_and_told_and_not_delivered_late() {
+    let mut cluster = linked(2, &Config::lan());
+    let origin = cluster.nodes[&1].identity();
+    inject(&mut cluster, origin, 1, ordered(0));
+    inject(&mut cluster, origin, 3, ordered(1));
     cluster.run(4);
     assert_eq!((numbers(&cluster, 2), gaps(&cluster, 2)), (vec![1], vec![]));
     cluster.run(2);
     assert_eq!((numbers(&cluster, 2), gaps(&cluster, 2)), (vec![1, 3], vec![(2, 2)]));
-    cluster.cut = |_, _| false;
-    cluster.until(60, "2 has the second as well", |cluster| cluster.nodes[&2].stats().broadcast_late == 1);
+
+    inject(&mut cluster, origin, 2, ordered(1));
+    cluster.run(1);
+    assert_eq!(cluster.nodes[&2].stats().broadcast_late, 1);
     assert_eq!(numbers(&cluster, 2), [1, 3]);
 }
 

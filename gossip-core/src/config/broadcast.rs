@@ -113,7 +113,7 @@ pub struct BroadcastConfig {
     /// and capped at half of `history_bytes`.
     pub max_unsent_bytes: usize,
     /// How long an ordered message waits for its predecessors. The wait continues while the sender retransmits or a
-    /// backlog is arriving. Default 5 s.
+    /// backlog is arriving, and for up to `history` while this node hears from no member. Default 5 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub ordered_wait: Duration,
     /// Maximum size of the reorder buffer in bytes: at least 16 KiB, default 32 MiB. When it is full, messages are

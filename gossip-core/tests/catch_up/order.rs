@@ -154,6 +154,58 @@ fn a_backlog_whose_start_has_expired_arrives_although_new_messages_crowd_the_buf
     assert_eq!(delivered(&cluster, ABSENT).len(), 1500);
 }
 
+/// Sends ordered messages of which every member misses "lost", and stops the sender.
+fn leave_a_hole(cluster: &mut Cluster) {
+    send(cluster, ordered(), "before");
+    cluster.run(1);
+    cluster.cut = |a, _| a == SENDER;
+    send(cluster, ordered(), "lost");
+    cluster.step();
+    cluster.cut = |_, _| false;
+    send(cluster, ordered(), "after");
+    cluster.step();
+    cluster.crash(SENDER);
+}
+
+#[test]
+fn a_message_that_no_peer_has_does_not_hold_up_the_next_generation() {
+    let mut cluster = Cluster::joined(4, &Config::lan());
+    cluster.run(10);
+    leave_a_hole(&mut cluster);
+    cluster.run(1);
+    restart(&mut cluster, SENDER, 2, 2);
+    cluster.run(1);
+    send(&mut cluster, ordered(), "new");
+    cluster.run(8);
+    assert_eq!(delivered(&cluster, ABSENT), ["before", "after", "new"]);
+}
+
+#[test]
+fn the_only_survivor_stops_waiting_when_the_history_expires() {
+    let mut cluster = Cluster::joined(2, &Config::lan());
+    cluster.run(10);
+    leave_a_hole(&mut cluster);
+    cluster.run(160);
+    assert_eq!(delivered(&cluster, 2), ["before", "after"]);
+}
+
+#[test]
+fn a_lagging_member_gets_the_messages_of_a_sender_that_keeps_restarting() {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    cluster.run(10);
+    cluster.cut = |a, b| (a == ABSENT) != (b == ABSENT);
+    let texts: Vec<String> = (2..32).map(|generation| generation.to_string()).collect();
+    for (generation, text) in (2..).zip(&texts) {
+        restart(&mut cluster, SENDER, generation, 2);
+        cluster.run(1);
+        send(&mut cluster, ordered(), text);
+        cluster.run(1);
+    }
+    cluster.cut = |_, _| false;
+    cluster.run(30);
+    assert_eq!(delivered(&cluster, ABSENT), texts);
+}
+
 #[test]
 fn only_the_first_ordered_message_after_a_restart_waits_and_only_briefly() {
     let mut cluster = Cluster::joined(3, &Config::lan());

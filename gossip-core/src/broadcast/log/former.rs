@@ -24,7 +24,7 @@ use crate::wire::{Item as _, Writer, tag};
 
 /// Maximum number of earlier generations (runs before a restart) tracked per publisher. The total across all publishers
 /// is limited to `broadcast.max_origins`.
-const MAX_FORMER_PER_ORIGIN: usize = 8;
+const MAX_FORMER_PER_ORIGIN: usize = 64;
 
 impl Log {
     /// Returns or creates the record for a generation other than the origin's latest known one.
@@ -89,8 +89,17 @@ impl Log {
 
     /// Returns when this node last requested messages from an earlier generation of a message's origin.
     pub(crate) fn last_pull_before(&self, id: MessageId) -> Option<Instant> {
-        let earlier = self.origins.get(&id.origin)?.former.iter().filter(|record| record.generation < id.generation);
-        earlier.filter_map(|record| record.asked).max()
+        self.generations_before(id).filter_map(|record| record.asked).max()
+    }
+
+    /// Returns when a message last arrived from an earlier generation of a message's origin.
+    pub(crate) fn last_arrival_before(&self, id: MessageId) -> Option<Instant> {
+        self.generations_before(id).map(|record| record.heard).max()
+    }
+
+    fn generations_before(&self, id: MessageId) -> impl Iterator<Item = &Origin> {
+        let former = self.origins.get(&id.origin).into_iter().flat_map(|latest| &latest.former);
+        former.filter(move |record| record.generation < id.generation)
     }
 
     /// Drops the records of publishers' earlier generations that have no messages in the history and have been idle for

@@ -13,7 +13,7 @@ use gossip_collections::{BTreeMap, BTreeSet, SmallVec, sort};
 
 use super::log::gaps::report_gap;
 use super::message::HistoryIndex;
-use super::{Broadcast, Message, MessageId};
+use super::{Broadcast, Message, MessageId, timing};
 use crate::event::Event;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -54,6 +54,8 @@ pub(crate) struct ReorderBuffer {
     peak: usize,
     /// The earliest time to ask other members about earlier generations again.
     next_request_at: Instant,
+    /// When this node last seemed to be cut off from all other members.
+    cut_off_at: Option<Instant>,
 }
 
 impl ReorderBuffer {
@@ -325,21 +327,29 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
+    /// Starts all waits again, because this node cannot reach the peers that may have the missing messages.
+    pub(crate) fn handle_cut_off(&mut self, cx: &Cx<'_, P>) {
+        self.order.cut_off_at = cx.config.broadcast.repair.then_some(cx.now);
+    }
+
     /// Returns the predecessor of a buffered message, if it has not arrived.
     fn missing_predecessor(&self, id: MessageId) -> Option<MessageId> {
         let (previous, _) = self.order.waiting.get(&id)?.message.order()?;
         previous.filter(|previous| !self.log.knows(*previous))
     }
 
-    /// Returns when a buffered message stops waiting. The wait continues while a backlog is arriving, or while the
-    /// origin retains the predecessor and is still trying to deliver it.
+    /// Returns when a buffered message stops waiting. The wait continues while a backlog is arriving, while this
+    /// node is cut off, or while the origin retains the predecessor and is still trying to deliver it.
     fn gives_up_at(&self, cx: &Cx<'_, P>, id: MessageId) -> Option<Instant> {
         let waiting = self.order.waiting.get(&id)?;
         let kept_at = self.missing_predecessor(id).and_then(|previous| self.log.kept_by_origin_at(previous));
-        // The catch-up fetches one origin after the other, so it may have yet to reach this one. It cannot help once the
-        // message has left the history, because the dependencies are older.
-        let catch_up_at = self.walk.backlog_at.filter(|_| self.log.history.find(id).is_some());
-        let progress_at = kept_at.into_iter().chain(catch_up_at).fold(waiting.progress_at, Instant::max);
+        // No peer can help once the message has left the history, because the dependencies are older.
+        let published_at = self.log.history.find(id).and_then(|index| self.log.history.published_at(index));
+        let peers_may_help = published_at.is_some_and(|at| at.age(cx.now) < timing::retention_time(cx));
+        // The catch-up fetches one origin after the other, so it may have yet to reach this one.
+        let catch_up_at = self.walk.backlog_at.max(self.order.cut_off_at).filter(|_| peers_may_help);
+        let repaired_at = kept_at.max(catch_up_at).max(self.log.last_arrival_before(id));
+        let progress_at = repaired_at.map_or(waiting.progress_at, |at| at.max(waiting.progress_at));
         Some(progress_at + cx.config.broadcast.ordered_wait)
     }
 }
