@@ -1,0 +1,55 @@
+//! Decides when a buffered message stops waiting for its dependencies.
+
+use crate::broadcast::{Broadcast, MessageId, timing};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::Instant;
+
+impl<P: Peer> Broadcast<P> {
+    /// Handles buffered messages whose wait has timed out.
+    pub(in crate::broadcast) fn handle_order_timeouts(&mut self, cx: &mut Cx<'_, P>) {
+        while let Some((_, id)) = self.order.due.first().copied().filter(|(due, _)| *due <= cx.now) {
+            if self.end_round(cx, id) {
+                continue;
+            }
+            // Only an origin's first buffered message gives up. A later one would also skip everything in between.
+            if self.order.first_up_to(id) != Some(id) {
+                self.order.reschedule(id, cx.now + cx.config.broadcast.ordered_wait);
+            } else if let Some(due) = self.gives_up_at(cx, id).filter(|due| cx.now < *due) {
+                self.order.reschedule(id, due);
+            } else {
+                self.skip_dependencies(cx, id);
+                // The message after the next hole has been waiting too, so its wait does not start again.
+                if let Some(next) = self.order.next_after(id) {
+                    self.order.reschedule(next, cx.now);
+                }
+            }
+        }
+    }
+
+    /// Starts all waits again, because this node cannot reach the peers that may have the missing messages.
+    pub(crate) fn handle_cut_off(&mut self, cx: &Cx<'_, P>) {
+        self.order.cut_off_at = cx.config.broadcast.repair.then_some(cx.now);
+    }
+
+    /// Returns the predecessor of a buffered message, if it has not arrived.
+    pub(super) fn missing_predecessor(&self, id: MessageId) -> Option<MessageId> {
+        let (previous, _) = self.order.waiting.get(&id)?.message.order()?;
+        previous.filter(|previous| !self.log.knows(*previous))
+    }
+
+    /// Returns when a buffered message stops waiting. The wait continues while a backlog is arriving, while this
+    /// node is cut off, or while the origin retains the predecessor and is still trying to deliver it.
+    pub(super) fn gives_up_at(&self, cx: &Cx<'_, P>, id: MessageId) -> Option<Instant> {
+        let waiting = self.order.waiting.get(&id)?;
+        let kept_at = self.missing_predecessor(id).and_then(|previous| self.log.kept_by_origin_at(previous));
+        // No peer can help once the message has left the history, because the dependencies are older.
+        let published_at = self.log.history.find(id).and_then(|index| self.log.history.published_at(index));
+        let peers_may_help = published_at.is_some_and(|at| at.age(cx.now) < timing::retention_time(cx));
+        // The catch-up fetches one origin after the other, so it may have yet to reach this one.
+        let catch_up_at = self.walk.backlog_at.max(self.order.cut_off_at).filter(|_| peers_may_help);
+        let repaired_at = kept_at.max(catch_up_at).max(self.log.last_arrival_before(id));
+        let progress_at = repaired_at.map_or(waiting.progress_at, |at| at.max(waiting.progress_at));
+        Some(progress_at + cx.config.broadcast.ordered_wait)
+    }
+}
