@@ -5,7 +5,7 @@
 use core::time::Duration;
 
 use gossip_core::broadcast::{BroadcastError, Message, MessageId, SendOptions};
-use gossip_core::internal::wire::broadcast::{Body, Class, Content, Order};
+use gossip_core::internal::wire::broadcast::{Body, Class, Content, Order, ShortId};
 use gossip_core::internal::wire::{self, ClusterKey, Writer, tag};
 use gossip_core::{Config, Event, Identity, Lane};
 
@@ -160,6 +160,21 @@ fn each_hole_is_awaited_for_the_configured_time_after_its_last_progress() {
     assert_eq!(numbers(&cluster, 2), [1, 2, 4, 6]);
     cluster.run_for(Duration::from_millis(200));
     assert_eq!(numbers(&cluster, 2), [1, 2, 4, 6, 8, 9]);
+}
+
+#[test]
+fn messages_that_depend_on_each_other_do_not_wait_for_ever() {
+    let mut cluster = linked(2, &Config::lan());
+    for (origin, other) in [(8, 9), (9, 8)] {
+        let after = ShortId::of(ClusterKey::new("").short(Identity::new(id(other), 1)), 1).0.to_be_bytes();
+        let order = Some(Order { previous: 0, after: &after });
+        let content = Content { order, hops: 1, topic: b"t", payload: b"x", ..Content::default() };
+        inject(&mut cluster, Identity::new(id(origin), 1), 1, Body::Content(content));
+    }
+    cluster.run(4);
+    assert_eq!(numbers(&cluster, 2), [0; 0]);
+    cluster.run(2);
+    assert_eq!(numbers(&cluster, 2), [1, 1]);
 }
 
 #[test]

@@ -5,6 +5,9 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
+/// Maximum length of a chain of origins that wait for each other. A longer one is treated as a cycle.
+const MAX_CHAIN: usize = 64;
+
 impl<P: Peer> Broadcast<P> {
     /// Handles buffered messages whose wait has timed out.
     pub(in crate::broadcast) fn handle_order_timeouts(&mut self, cx: &mut Cx<'_, P>) {
@@ -13,7 +16,7 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             // Only an origin's first buffered message gives up. A later one would also skip everything in between.
-            if self.order.first_up_to(id) != Some(id) {
+            if self.order.first_up_to(id) != Some(id) || self.waits_for_other_origin(id) {
                 self.order.reschedule(id, cx.now + cx.config.broadcast.ordered_wait);
             } else if let Some(due) = self.gives_up_at(cx, id).filter(|due| cx.now < *due) {
                 self.order.reschedule(id, due);
@@ -25,6 +28,21 @@ impl<P: Peer> Broadcast<P> {
                 }
             }
         }
+    }
+
+    /// Whether a message waits for a buffered message of another origin, which has a timeout of its own. Forged
+    /// dependencies can form a cycle, which only giving up resolves.
+    fn waits_for_other_origin(&self, id: MessageId) -> bool {
+        let chain = core::iter::successors(Some(id), |id| self.blocked_by(*id));
+        (2..MAX_CHAIN).contains(&chain.take(MAX_CHAIN).count())
+    }
+
+    /// If a message has a buffered dependency, returns the first buffered message of that dependency's origin.
+    fn blocked_by(&self, id: MessageId) -> Option<MessageId> {
+        let history = &self.log.history;
+        let missing = self.order.waiting.get(&id)?.missing.iter();
+        let mut received = missing.filter_map(|short| history.id(history.find_short(*short)?));
+        self.order.first_up_to(received.find(|dependency| self.order.waiting.contains_key(dependency))?)
     }
 
     /// Starts all waits again, because this node cannot reach the peers that may have the missing messages.
