@@ -201,6 +201,14 @@ fn a_reply_waits_for_a_message_that_is_held_after_a_restart() {
 }
 
 #[test]
+fn every_preset_waits_for_at_least_five_probes() {
+    // Each probe is one chance to notice a missing message.
+    for config in [Config::local(), Config::lan(), Config::wan()] {
+        assert!(config.broadcast.ordered_wait >= config.membership.probe_interval * 5);
+    }
+}
+
+#[test]
 fn the_only_survivor_stops_waiting_when_the_history_expires() {
     let mut cluster = Cluster::joined(2, &Config::lan());
     cluster.run(10);
