@@ -162,15 +162,29 @@ fn each_hole_is_awaited_for_the_configured_time_after_its_last_progress() {
     assert_eq!(numbers(&cluster, 2), [1, 2, 4, 6, 8, 9]);
 }
 
+/// Injects the first message of an origin, which depends on a message of another one.
+fn inject_reply(cluster: &mut Cluster, origin: u64, (other, sequence): (u64, u64)) {
+    let after = ShortId::of(ClusterKey::new("").short(Identity::new(id(other), 1)), sequence).0.to_be_bytes();
+    let order = Some(Order { previous: 0, after: &after });
+    let content = Content { order, hops: 1, topic: b"t", payload: b"x", ..Content::default() };
+    inject(cluster, Identity::new(id(origin), 1), 1, Body::Content(content));
+}
+
+#[test]
+fn a_reply_waits_for_as_long_as_its_dependency_is_buffered() {
+    let mut cluster = linked(2, &Config::lan());
+    inject_reply(&mut cluster, 8, (9, 3));
+    cluster.run(2);
+    inject(&mut cluster, Identity::new(id(9), 1), 3, ordered(1));
+    cluster.run(6);
+    assert_eq!(numbers(&cluster, 2), [3, 1]);
+}
+
 #[test]
 fn messages_that_depend_on_each_other_do_not_wait_for_ever() {
     let mut cluster = linked(2, &Config::lan());
-    for (origin, other) in [(8, 9), (9, 8)] {
-        let after = ShortId::of(ClusterKey::new("").short(Identity::new(id(other), 1)), 1).0.to_be_bytes();
-        let order = Some(Order { previous: 0, after: &after });
-        let content = Content { order, hops: 1, topic: b"t", payload: b"x", ..Content::default() };
-        inject(&mut cluster, Identity::new(id(origin), 1), 1, Body::Content(content));
-    }
+    inject_reply(&mut cluster, 8, (9, 1));
+    inject_reply(&mut cluster, 9, (8, 1));
     cluster.run(4);
     assert_eq!(numbers(&cluster, 2), [0; 0]);
     cluster.run(2);

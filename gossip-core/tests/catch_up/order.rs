@@ -181,26 +181,6 @@ fn a_message_that_no_peer_has_does_not_hold_up_the_next_generation() {
 }
 
 #[test]
-fn a_reply_waits_for_a_message_that_is_held_after_a_restart() {
-    let mut cluster = Cluster::joined(3, &Config::lan());
-    cluster.run(10);
-    cluster.cut = |a, b| (a == ABSENT) != (b == ABSENT);
-    send_ordered_and_restart(&mut cluster, 10);
-    cluster.run(2);
-    let question =
-        cluster.with(SENDER, |node, now| node.broadcasts_mut(now).send_with(ordered(), b"t", b"question")).unwrap();
-    cluster.run(2);
-    let after = [question];
-    cluster.with(2, |node, now| node.broadcasts_mut(now).send_with(ordered().after(&after), b"t", b"reply")).unwrap();
-    cluster.run(20);
-
-    cluster.cut = |_, _| false;
-    cluster.run(20);
-    let payloads = delivered(&cluster, ABSENT);
-    assert_eq!(payloads[payloads.len() - 2..], ["question", "reply"]);
-}
-
-#[test]
 fn every_preset_waits_for_at_least_five_probes() {
     // Each probe is one chance to notice a missing message.
     for config in [Config::local(), Config::lan(), Config::wan()] {
