@@ -84,7 +84,7 @@ fn an_outage_does_not_count_towards_the_wait() {
 
 #[test]
 fn what_does_not_come_in_time_is_given_up_and_told_and_not_delivered_late() {
-    let mut cluster = linked(2, &Config::lan());
+    let mut cluster = linked(4, &Config::lan());
     let origin = cluster.nodes[&1].identity();
     inject(&mut cluster, origin, 1, ordered(0));
     inject(&mut cluster, origin, 3, ordered(1));
@@ -141,7 +141,7 @@ fn a_backlog_is_delivered_without_the_messages_that_no_peer_has() {
 
 #[test]
 fn each_hole_is_awaited_for_the_configured_time_after_its_last_progress() {
-    let mut cluster = linked(2, &Config::lan());
+    let mut cluster = linked(4, &Config::lan());
     let origin = Identity::new(id(9), 1);
     inject(&mut cluster, origin, 1, ordered(0));
     inject(&mut cluster, origin, 9, ordered(1));
@@ -209,7 +209,7 @@ fn a_message_behind_a_withdrawn_one_does_not_overtake_those_that_wait() {
 
 #[test]
 fn a_message_of_a_restarted_sender_does_not_overtake_those_that_wait() {
-    let mut cluster = linked(2, &Config::lan());
+    let mut cluster = linked(4, &Config::lan());
     let former = Identity::new(id(9), 1);
     inject(&mut cluster, former, 1, ordered(0));
     inject(&mut cluster, former, 3, ordered(1));

@@ -308,8 +308,8 @@ impl<'a> SendOptions<'a> {
 
     /// Requests FIFO ordering: every member delivers the message after this node's earlier ordered messages.
     ///
-    /// If no peer supplies an earlier message within `broadcast.ordered_wait`, the member skips it and reports an
-    /// [`Event::Gap`](crate::Event::Gap).
+    /// If no peer supplies an earlier message, the member skips it after at least `broadcast.ordered_wait`, and reports
+    /// an [`Event::Gap`](crate::Event::Gap).
     pub fn ordered(self) -> Self {
         Self { ordered: true, ..self }
     }

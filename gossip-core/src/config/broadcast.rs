@@ -112,8 +112,9 @@ pub struct BroadcastConfig {
     /// queued for any one neighbour. Messages from other members are still forwarded. At least 16 KiB, default 1 MiB,
     /// and capped at half of `history_bytes`.
     pub max_unsent_bytes: usize,
-    /// How long an ordered message waits for its predecessors. The wait continues while the sender retransmits or a
-    /// backlog is arriving, and for up to `history` while this node hears from no member. Default 5 s.
+    /// Minimum time that an ordered message waits for its predecessors. The wait continues while the sender retransmits
+    /// or a backlog is arriving. It also lasts until several comparisons with peers have failed to supply them, or for
+    /// up to `history` if no peer responds. Default 5 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub ordered_wait: Duration,
     /// Maximum size of the reorder buffer in bytes: at least 16 KiB, default 32 MiB. When it is full, messages are

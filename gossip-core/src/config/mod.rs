@@ -213,7 +213,6 @@ impl Config {
             broadcast: BroadcastConfig {
                 gossip_interval: Duration::from_millis(300),
                 announce_after: Duration::from_secs(1),
-                ordered_wait: Duration::from_secs(15),
                 ..BroadcastConfig::default()
             },
             direct: DirectConfig { timeout: Duration::from_secs(20), ..DirectConfig::default() },

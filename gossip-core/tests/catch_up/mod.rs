@@ -6,6 +6,7 @@ mod floods;
 mod losses;
 mod order;
 mod speed;
+mod waits;
 
 use core::time::Duration;
 

@@ -155,7 +155,7 @@ fn a_backlog_whose_start_has_expired_arrives_although_new_messages_crowd_the_buf
 }
 
 /// Sends ordered messages of which every member misses "lost", and stops the sender.
-fn leave_a_hole(cluster: &mut Cluster) {
+pub(super) fn leave_a_hole(cluster: &mut Cluster) {
     send(cluster, ordered(), "before");
     cluster.run(1);
     cluster.cut = |a, _| a == SENDER;
@@ -178,14 +178,6 @@ fn a_message_that_no_peer_has_does_not_hold_up_the_next_generation() {
     send(&mut cluster, ordered(), "new");
     cluster.run(8);
     assert_eq!(delivered(&cluster, ABSENT), ["before", "after", "new"]);
-}
-
-#[test]
-fn every_preset_waits_for_at_least_five_probes() {
-    // Each probe is one chance to notice a missing message.
-    for config in [Config::local(), Config::lan(), Config::wan()] {
-        assert!(config.broadcast.ordered_wait >= config.membership.probe_interval * 5);
-    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! and its explicit dependencies have been delivered (Birman, Schiper and Stephenson, TOCS 1991).
 
 mod admission;
+mod comparisons;
 mod restarts;
 mod timeouts;
 
@@ -12,6 +13,7 @@ use core::time::Duration;
 
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec, sort};
 
+use self::comparisons::Comparisons;
 use super::log::gaps::report_gap;
 use super::message::HistoryIndex;
 use super::{Broadcast, Message, MessageId};
@@ -55,8 +57,7 @@ pub(crate) struct ReorderBuffer {
     peak: usize,
     /// The earliest time to ask other members about earlier generations again.
     next_request_at: Instant,
-    /// When this node last seemed to be cut off from all other members.
-    cut_off_at: Option<Instant>,
+    comparisons: Comparisons,
 }
 
 impl ReorderBuffer {

@@ -3,7 +3,7 @@
 //! The first ordered message of a generation cannot name its predecessor, and fingerprints do not reveal a missed
 //! message of an earlier generation. Delivering that first message would make any such message undeliverable. A
 //! receiver that may have missed one therefore holds it, and asks other members for their digests in rounds.
-//! If those reveal missed messages, the wait ends `broadcast.ordered_wait` after the last one has arrived.
+//! If those reveal missed messages, the wait starts again whenever one of them arrives.
 
 use core::time::Duration;
 
@@ -60,7 +60,7 @@ impl<P: Peer> Broadcast<P> {
     /// Handles the timeout of a buffered message. Returns `false` if it was not waiting for earlier generations.
     pub(super) fn end_round(&mut self, cx: &mut Cx<'_, P>, id: MessageId) -> bool {
         let ordered_wait = cx.config.broadcast.ordered_wait;
-        let is_pulling = self.log.last_pull_before(id).is_some_and(|at| cx.now < at + ordered_wait);
+        let is_pulling = self.log.last_pull_before(id).is_some_and(|at| cx.now < self.wait_ends_at(cx, id, at));
         // A message that no peer has is pulled again for as long as the history lists its neighbours.
         let is_catching_up = is_pulling && self.gives_up_at(cx, id).is_some_and(|at| cx.now < at);
         let dependency = earlier_generations(cx, id);

@@ -45,9 +45,9 @@ impl<P: Peer> Broadcast<P> {
         self.order.first_up_to(received.find(|dependency| self.order.waiting.contains_key(dependency))?)
     }
 
-    /// Starts all waits again, because this node cannot reach the peers that may have the missing messages.
-    pub(crate) fn handle_cut_off(&mut self, cx: &Cx<'_, P>) {
-        self.order.cut_off_at = cx.config.broadcast.repair.then_some(cx.now);
+    /// Records that a peer has no further messages to offer: its fingerprint matches, or its whole digest has been read.
+    pub(in crate::broadcast) fn record_comparison(&mut self, cx: &Cx<'_, P>) {
+        self.order.comparisons.record(cx.now, timing::settled_after(cx));
     }
 
     /// Returns the predecessor of a buffered message, if it has not arrived.
@@ -56,18 +56,32 @@ impl<P: Peer> Broadcast<P> {
         previous.filter(|previous| !self.log.knows(*previous))
     }
 
-    /// Returns when a buffered message stops waiting. The wait continues while a backlog is arriving, while this
-    /// node is cut off, or while the origin retains the predecessor and is still trying to deliver it.
+    /// Returns when a buffered message stops waiting. The wait starts again while a backlog is arriving, or while the
+    /// origin retains the predecessor and is still trying to deliver it.
     pub(super) fn gives_up_at(&self, cx: &Cx<'_, P>, id: MessageId) -> Option<Instant> {
         let waiting = self.order.waiting.get(&id)?;
         let kept_at = self.missing_predecessor(id).and_then(|previous| self.log.kept_by_origin_at(previous));
-        // No peer can help once the message has left the history, because the dependencies are older.
-        let published_at = self.log.history.find(id).and_then(|index| self.log.history.published_at(index));
-        let peers_may_help = published_at.is_some_and(|at| at.age(cx.now) < timing::retention_time(cx));
         // The catch-up fetches one origin after the other, so it may have yet to reach this one.
-        let catch_up_at = self.walk.backlog_at.max(self.order.cut_off_at).filter(|_| peers_may_help);
+        let catch_up_at = self.walk.backlog_at.filter(|_| self.peers_may_help(cx, id));
         let repaired_at = kept_at.max(catch_up_at).max(self.log.last_arrival_before(id));
         let progress_at = repaired_at.map_or(waiting.progress_at, |at| at.max(waiting.progress_at));
-        Some(progress_at + cx.config.broadcast.ordered_wait)
+        Some(self.wait_ends_at(cx, id, progress_at))
+    }
+
+    /// Returns the earliest end of a message's wait that began at `since`. It lasts for `broadcast.ordered_wait`, and
+    /// until the peers have had enough chances to supply the missing messages.
+    pub(super) fn wait_ends_at(&self, cx: &Cx<'_, P>, id: MessageId, since: Instant) -> Instant {
+        let ends_at = since + cx.config.broadcast.ordered_wait;
+        if self.peers_may_help(cx, id) && !self.order.comparisons.are_conclusive_after(since) {
+            ends_at.max(cx.now + timing::settled_after(cx))
+        } else {
+            ends_at
+        }
+    }
+
+    /// Whether the peers may still have a message's dependencies, which are older and leave the history before it.
+    fn peers_may_help(&self, cx: &Cx<'_, P>, id: MessageId) -> bool {
+        let published_at = self.log.history.find(id).and_then(|index| self.log.history.published_at(index));
+        cx.config.broadcast.repair && published_at.is_some_and(|at| at.age(cx.now) < timing::retention_time(cx))
     }
 }

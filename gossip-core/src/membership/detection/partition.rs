@@ -160,12 +160,6 @@ impl<P: Peer> Membership<P> {
         self.last_heard_at >= since && !retried.any(|check| cx.table.row(check.index).status.is_live())
     }
 
-    /// Whether this node has received nothing from any member for two probe intervals.
-    #[cfg(feature = "broadcast")]
-    pub(crate) fn seems_cut_off(&self, cx: &Cx<'_, P>) -> bool {
-        cx.now.since(self.last_heard_at) > cx.config.membership.probe_interval * 2
-    }
-
     /// Whether this node has received nothing from any member for so long that it may be isolated.
     pub(in crate::membership) fn is_isolated(&self, cx: &Cx<'_, P>) -> bool {
         cx.now.since(self.last_heard_at) > timing::expected_receive_interval(cx) * 2
