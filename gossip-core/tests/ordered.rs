@@ -181,6 +181,20 @@ fn a_reply_waits_for_as_long_as_its_dependency_is_buffered() {
 }
 
 #[test]
+fn a_reply_waits_for_a_buffered_dependency_that_has_left_the_history() {
+    let mut config = Config::lan();
+    config.broadcast.history_bytes = 64 << 10;
+    let mut cluster = linked(2, &config);
+    inject_reply(&mut cluster, 8, (9, 3));
+    cluster.run(2);
+    inject(&mut cluster, Identity::new(id(9), 1), 3, ordered(1));
+    let filler = Body::Content(Content { hops: 1, topic: b"t", payload: b"x", ..Content::default() });
+    (10..1000).for_each(|sequence| inject(&mut cluster, Identity::new(id(7), 1), sequence, filler));
+    cluster.run(6);
+    assert!(numbers(&cluster, 2).ends_with(&[3, 1]));
+}
+
+#[test]
 fn messages_that_depend_on_each_other_do_not_wait_for_ever() {
     let mut cluster = linked(2, &Config::lan());
     inject_reply(&mut cluster, 8, (9, 1));

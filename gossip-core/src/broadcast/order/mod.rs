@@ -50,6 +50,8 @@ struct Buffered {
 #[derive(Debug, Default)]
 pub(crate) struct ReorderBuffer {
     waiting: BTreeMap<MessageId, Buffered>,
+    /// The buffered messages by short id. The history may evict them while they wait.
+    ids: BTreeMap<ShortId, MessageId>,
     /// Pairs of `(missing dependency, message waiting for it)`.
     dependents: BTreeSet<(ShortId, MessageId)>,
     due: BTreeSet<(Instant, MessageId)>,
@@ -91,6 +93,7 @@ impl ReorderBuffer {
         self.bytes += waiting.message.len() + OVERHEAD;
         self.dependents.extend(waiting.missing.iter().map(|short| (*short, id)));
         self.due.insert((waiting.due, id));
+        self.ids.insert(waiting.short, id);
         self.waiting.insert(id, waiting);
     }
 
@@ -99,6 +102,7 @@ impl ReorderBuffer {
         self.bytes -= waiting.message.len() + OVERHEAD;
         waiting.missing.iter().for_each(|short| _ = self.dependents.remove(&(*short, id)));
         self.due.remove(&(waiting.due, id));
+        self.ids.remove(&waiting.short);
         Some(waiting)
     }
 

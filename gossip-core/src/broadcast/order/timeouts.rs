@@ -39,10 +39,8 @@ impl<P: Peer> Broadcast<P> {
 
     /// If a message has a buffered dependency, returns the first buffered message of that dependency's origin.
     fn blocked_by(&self, id: MessageId) -> Option<MessageId> {
-        let history = &self.log.history;
-        let missing = self.order.waiting.get(&id)?.missing.iter();
-        let mut received = missing.filter_map(|short| history.id(history.find_short(*short)?));
-        self.order.first_up_to(received.find(|dependency| self.order.waiting.contains_key(dependency))?)
+        let dependency = self.order.waiting.get(&id)?.missing.iter().find_map(|short| self.order.ids.get(short))?;
+        self.order.first_up_to(*dependency)
     }
 
     /// Records that a peer has no further messages to offer: its fingerprint matches, or its whole digest has been read.
