@@ -30,3 +30,19 @@ impl Comparisons {
         self.0[0] > since
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_burst_of_comparisons_counts_once() {
+        let spacing = Duration::from_millis(400);
+        let start = Instant::ZERO + Duration::from_secs(10);
+        for (interval, is_conclusive) in [(Duration::from_millis(1), false), (spacing, true)] {
+            let mut comparisons = Comparisons::default();
+            (1..=10).for_each(|count| comparisons.record(start + interval * count, spacing));
+            assert_eq!(comparisons.are_conclusive_after(start), is_conclusive);
+        }
+    }
+}
