@@ -7,7 +7,7 @@ use core::time::Duration;
 use gossip_core::broadcast::{BroadcastError, Message, MessageId, SendOptions};
 use gossip_core::internal::wire::broadcast::{Body, Class, Content, Order, ShortId};
 use gossip_core::internal::wire::{self, ClusterKey, Writer, tag};
-use gossip_core::{Config, Event, Identity, Lane};
+use gossip_core::{BroadcastMode, Config, Event, Identity, Lane};
 
 use crate::cluster::{Cluster, id, is_lost};
 
@@ -160,6 +160,21 @@ fn each_hole_is_awaited_for_the_configured_time_after_its_last_progress() {
     assert_eq!(numbers(&cluster, 2), [1, 2, 4, 6]);
     cluster.run_for(Duration::from_millis(200));
     assert_eq!(numbers(&cluster, 2), [1, 2, 4, 6, 8, 9]);
+}
+
+#[test]
+fn the_wait_ends_in_every_broadcast_mode() {
+    use BroadcastMode::{EagerPushPull, MedianCounter, Pull, Push, PushPull, Rumour, Tree};
+
+    for mode in [Tree, Push, Pull, PushPull, EagerPushPull, Rumour, MedianCounter] {
+        let mut config = Config::lan();
+        config.broadcast.mode = mode;
+        let mut cluster = Cluster::joined(4, &config);
+        inject(&mut cluster, Identity::new(id(9), 1), 1, ordered(0));
+        inject(&mut cluster, Identity::new(id(9), 1), 3, ordered(1));
+        cluster.run(8);
+        assert_eq!(numbers(&cluster, 2), [1, 3], "{mode:?}");
+    }
 }
 
 /// Injects the first message of an origin, which depends on a message of another one.

@@ -18,6 +18,8 @@ impl<P: Peer> Broadcast<P> {
     /// Responds to a mismatched fingerprint with a digest, so that the member can pull what it is missing. In
     /// `push_pull` mode, also requests the member's digest.
     pub(super) fn answer_call(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
+        // These modes have no walks. The members exchange digests in every round instead.
+        self.record_comparison(cx);
         if fingerprint != self.log.fingerprint(cx.now, &Retention::new(cx)) {
             let wants_answer = cx.config.broadcast.mode == BroadcastMode::PushPull;
             self.intents.push(cx.stats, Target::answer(from), Intent::Digest { wants_answer });
