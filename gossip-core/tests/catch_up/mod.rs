@@ -2,6 +2,7 @@
 
 #![cfg(all(feature = "broadcast", feature = "kv"))]
 
+mod filters;
 mod floods;
 mod losses;
 mod order;

@@ -2,6 +2,7 @@
 //!
 //! The first request goes to the neighbour that omitted the content, which may not have known about the subscription
 //! yet. Retries go to the origin, which stores its own messages, or to neighbours that receive the topic.
+//! Finally, the members are asked in turn.
 
 use gossip_collections::SmallVec;
 use gossip_collections::map::BTreeMap;
@@ -12,6 +13,7 @@ use crate::broadcast::log::gaps::report_gap;
 use crate::broadcast::message::{HistoryIndex, StoredMessage};
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::broadcast::{Broadcast, Intent, MessageId};
+use crate::membership::ME;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::stats::QueueUsage;
@@ -21,8 +23,11 @@ use crate::wire::tag;
 
 /// Maximum number of messages fetched at a time.
 const MAX_FETCHES: usize = 1024;
-/// Maximum number of requests for each message.
+/// Number of requests for each message to the members that are likely to have it.
 const TRIES: u8 = 12;
+/// Maximum number of members that are asked in turn after that, because only subscribers store the content.
+const MAX_SEARCHED: usize = 128;
+
 #[derive(Debug)]
 struct Fetch {
     index: HistoryIndex,
@@ -121,7 +126,8 @@ impl<P: Peer> Broadcast<P> {
     fn fetch_one(&mut self, cx: &mut Cx<'_, P>, id: MessageId) -> Option<(Target<P>, Wanted)> {
         let Fetch { index, topic, slot, tries, .. } = *self.fetches.open.get(&id)?;
         let gone = self.log.history.id(index) != Some(id);
-        if tries >= TRIES || gone || self.log.history.omitted(index).is_none() {
+        let has_asked_all = usize::from(tries) >= usize::from(TRIES) + cx.table.live().len().min(MAX_SEARCHED);
+        if has_asked_all || gone || self.log.history.omitted(index).is_none() {
             self.fetches.open.remove(&id);
             self.stop_fetching(cx, id, topic, (!gone).then_some(index));
             return None;
@@ -135,7 +141,8 @@ impl<P: Peer> Broadcast<P> {
         cx.stats.broadcast_fetches += 1;
         let fetch = self.fetches.open.get_mut(&id)?;
         fetch.tries += 1;
-        fetch.due = cx.now + cx.table.typical_response_timeout() * (1 << (tries / 3));
+        let doublings = if tries < TRIES { tries / 3 } else { 0 };
+        fetch.due = cx.now + cx.table.typical_response_timeout() * (1 << doublings);
         let first = slot.filter(|_| tries == 0);
         if let Some((slot, short)) = first.zip(self.log.history.short(index)) {
             self.send_control(cx, slot, tag::GRAFT_NAMED, short);
@@ -146,8 +153,12 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Chooses the member to ask, alternating between the origin and either a neighbour that receives the topic or a
-    /// random member.
+    /// random member. If that fails, chooses one member after the other.
     fn choose_source(&self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash, tries: u8) -> Option<Target<P>> {
+        if let Some(turn) = tries.checked_sub(TRIES) {
+            let row = cx.table.live_at(usize::from(turn));
+            return (row != ME).then(|| Target::member(cx.table, row));
+        }
         let origin = cx.table.find(id.origin).filter(|row| cx.table.is_member(*row, id.origin()));
         let origin = origin.map(|row| cx.table.row(row).addr.clone());
         if let Some(origin) = origin.filter(|_| tries <= 1 || tries % 2 == 1) {
