@@ -181,6 +181,42 @@ fn a_message_that_no_peer_has_does_not_hold_up_the_next_generation() {
 }
 
 #[test]
+fn the_first_message_of_a_restarted_sender_waits_for_peers_that_are_still_unreachable() {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    cluster.run(10);
+    cluster.cut = |a, b| (a == ABSENT) != (b == ABSENT);
+    cluster.run(20);
+    send(&mut cluster, ordered(), "old");
+    cluster.run(1);
+    // The sender cannot fetch its previous run either, so only node 2 has it.
+    cluster.cut = |a, b| a == 2 || b == 2;
+    restart(&mut cluster, SENDER, 2, ABSENT);
+    cluster.until(10, "it has a link", |cluster| cluster.nodes[&ABSENT].neighbours().count() > 0);
+    send(&mut cluster, ordered(), "new");
+    cluster.run_for(Duration::from_millis(50));
+
+    cluster.cut = |_, _| true;
+    cluster.run(2);
+    assert_eq!(delivered(&cluster, ABSENT), [""; 0]);
+    cluster.cut = |_, _| false;
+    cluster.with(ABSENT, |node, now| node.join(now, 2)).unwrap();
+    cluster.run(15);
+    assert_all_in_order(&cluster, 1, "");
+}
+
+#[test]
+fn the_first_message_of_a_restarted_sender_is_delivered_although_nobody_answers() {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    cluster.crash(ABSENT);
+    cluster.run(20);
+    restart(&mut cluster, SENDER, 2, 2);
+    cluster.run(3);
+    send(&mut cluster, ordered(), "new");
+    cluster.run(7);
+    assert_eq!(delivered(&cluster, 2), ["new"]);
+}
+
+#[test]
 fn the_only_survivor_stops_waiting_when_the_history_expires() {
     let mut cluster = Cluster::joined(2, &Config::lan());
     cluster.run(10);

@@ -59,6 +59,8 @@ pub(crate) struct ReorderBuffer {
     peak: usize,
     /// The earliest time to ask other members about earlier generations again.
     next_request_at: Instant,
+    /// When a member last answered such a request with its digest.
+    pub(super) answered_at: Instant,
     comparisons: Comparisons,
 }
 

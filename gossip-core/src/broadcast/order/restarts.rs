@@ -34,7 +34,8 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn may_follow_missed_messages(&self, cx: &Cx<'_, P>, index: HistoryIndex, id: MessageId) -> bool {
         let expires_at = self.log.history.expires_at(index);
         let may_expire = expires_at.is_some_and(|at| at <= cx.now + cx.config.broadcast.ordered_wait);
-        let has_peer_to_ask = cx.config.broadcast.repair && cx.table.live().len() > 2;
+        // After a partition, the other members may still count as down when the message arrives.
+        let has_peer_to_ask = cx.config.broadcast.repair && cx.table.live().len() + cx.table.down().len() > 2;
         self.log.is_first_ordered(id) && self.may_have_restarted(cx, id) && has_peer_to_ask && !may_expire
     }
 
@@ -69,6 +70,10 @@ impl<P: Peer> Broadcast<P> {
         }
 
         let Some(mut waiting) = self.order.release(id) else { return false };
+        // A round without an answer shows nothing, so the rounds start again.
+        if cx.now > self.order.answered_at + round_time(cx) && cx.now < waiting.progress_at + ordered_wait {
+            waiting.rounds_left = QUIET_ROUNDS;
+        }
         if is_catching_up || waiting.rounds_left > 0 {
             self.start_round(cx, &mut waiting);
             self.order.hold(waiting);
