@@ -226,7 +226,7 @@ fn the_first_ordered_message_of_a_sender_is_a_gap_if_it_comes_too_late() {
         accepted.push(broadcasts.send_with(SendOptions::new().ordered(), b"t", &vec![7; len]).unwrap());
         cluster.run_for(Duration::from_millis(20));
     }
-    cluster.run(1);
+    cluster.until(30, "it stops waiting", |cluster| missing(cluster, 2, &accepted).0 == 1);
     cluster.mtu = usize::MAX;
     cluster.run(10);
     assert_eq!(missing(&cluster, 2, &accepted), (1, 0));
