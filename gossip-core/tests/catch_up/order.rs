@@ -83,6 +83,28 @@ fn a_member_that_resumes_fetches_its_backlog_at_full_speed() {
     assert_eq!(delivered(&cluster, ABSENT).len(), 1000);
 }
 
+#[test]
+fn the_backlog_of_a_restarted_sender_arrives_at_full_speed() {
+    for phase in [1, 4] {
+        let mut cluster = Cluster::joined(3, &Config::lan());
+        cluster.run_for(Duration::from_millis(10_000 + phase * 370));
+        cluster.cut = |a, b| (a == ABSENT) != (b == ABSENT);
+        cluster.run(10);
+        for _ in 0..12_000 {
+            send(&mut cluster, ordered(), "old");
+            cluster.run_for(Duration::from_millis(1));
+        }
+        cluster.run(2);
+        restart(&mut cluster, SENDER, 2, 2);
+        cluster.run(1);
+        send(&mut cluster, ordered(), "new");
+
+        cluster.cut = |_, _| false;
+        cluster.run(15);
+        assert_eq!(delivered(&cluster, ABSENT).len(), 12_001, "phase {phase}");
+    }
+}
+
 fn slow_to_catch_up() -> Cluster {
     let mut config = Config::lan();
     config.broadcast.catch_up_bytes_per_second = 8000;
