@@ -5,6 +5,7 @@
 use core::time::Duration;
 
 use gossip_core::broadcast::SendOptions;
+use gossip_core::config::BroadcastMode;
 use gossip_core::{Config, Event};
 
 use crate::cluster::Cluster;
@@ -92,6 +93,26 @@ fn a_member_whose_fingerprint_agrees_is_offered_the_old_message_and_delivers_it_
     cluster.run(400);
     assert_eq!(delivered(&cluster, ABSENT), ["new", "old"]);
     assert_eq!(delivered(&cluster, 2), ["old", "new"]);
+}
+
+#[test]
+fn a_digest_lists_the_messages_of_earlier_generations() {
+    // This mode has no other way to announce them.
+    let mut config = Config::lan();
+    config.broadcast.mode = BroadcastMode::Pull;
+    let mut cluster = Cluster::joined(3, &config);
+    cluster.cut = |a, b| (a == ABSENT) != (b == ABSENT);
+    send(&mut cluster, SendOptions::new(), "old");
+    cluster.run(3);
+    restart(&mut cluster, SENDER, 2, 2);
+    send(&mut cluster, SendOptions::new(), "new");
+    cluster.run(3);
+
+    cluster.cut = |_, _| false;
+    cluster.run(20);
+    let mut payloads = delivered(&cluster, ABSENT);
+    payloads.sort();
+    assert_eq!(payloads, ["new", "old"]);
 }
 
 #[test]

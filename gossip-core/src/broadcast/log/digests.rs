@@ -1,6 +1,5 @@
 //! Summarises the history for anti-entropy, as a fingerprint and as a digest of each publisher's sequence range.
 
-use core::ops::Bound;
 use core::time::Duration;
 
 use gossip_collections::SmallVec;
@@ -68,18 +67,20 @@ impl Log {
         entries.filter(move |entry| Some(entry.origin) >= start)
     }
 
-    /// Writes the stored sequence ranges of as many origins as fit, continuing where the previous digest ended.
+    /// Writes as many of the stored sequence ranges as fit, continuing where the previous digest ended.
     pub(crate) fn write_digest(&mut self, tag: u8, packet: &mut Writer<'_>) {
         let last = self.announced;
-        let circle = self.origins.range((Bound::Excluded(last), Bound::Unbounded)).chain(self.origins.range(..=last));
-        let mut held = circle.filter(|(_, origin)| origin.has_messages_to_announce());
-        let announced = &mut self.announced;
+        let later = self.digest_from(Some(last)).skip_while(|entry| entry.origin == last);
+        let mut entries = later.chain(self.digest_from(None).take_while(|entry| entry.origin <= last));
+        let mut announced = last;
         let written = packet.list(tag, |w| {
-            let Some((id, origin)) = held.next() else { return Ok(false) };
-            origin.announcement(*id).write(w)?;
-            *announced = *id;
+            let Some(entry) = entries.next() else { return Ok(false) };
+            entry.write(w)?;
+            announced = entry.origin;
             Ok(true)
         });
+        drop(entries);
+        self.announced = announced;
         if written == 0 {
             // Send the digest even if it is empty, since a member without messages has the most to catch up on.
             _ = packet.section(tag, |_| Ok(()));

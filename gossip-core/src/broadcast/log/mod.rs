@@ -41,8 +41,8 @@ pub(crate) struct Log {
     former: FormerGenerations,
     pub(crate) history: History,
     pub(crate) retained: Retained,
-    /// The last publisher that was listed in a digest. The next digest continues after it.
-    announced: NodeId,
+    /// The last generation that was listed in a digest. The next digest continues after it.
+    announced: Identity,
     /// Where the search for an origin to evict resumes.
     checked: NodeId,
     pub(crate) heads: Heads,
@@ -149,7 +149,7 @@ impl Log {
             former: FormerGenerations::default(),
             history,
             retained: Retained::default(),
-            announced: NodeId::from_bytes([0; 16]),
+            announced: Identity::new(NodeId::from_bytes([0; 16]), 0),
             checked: NodeId::from_bytes([0; 16]),
             heads: Heads::new(),
             head_exchange: Exchange::default(),
@@ -285,7 +285,7 @@ impl Log {
             if !known {
                 // To make space for a non-member, restart the eviction scan at the digest cursor instead of letting the
                 // scan advance, so that a flood of non-members cannot evict every other origin.
-                self.checked = self.announced;
+                self.checked = self.announced.id;
             }
             let made_room =
                 self.forget_origin(now, if is_crowded { Duration::ZERO } else { retention.origins_kept_for });
