@@ -115,6 +115,29 @@ fn a_digest_lists_the_messages_of_earlier_generations() {
     assert_eq!(payloads, ["new", "old"]);
 }
 
+/// The absent member learns of "old", but every packet that carries it is lost.
+fn lose_the_offered_message() -> Cluster {
+    let mut cluster = miss_one_generation(SendOptions::new().ordered());
+    cluster.diverted = |_, _, to, packet| to == ABSENT && packet.windows(3).any(|bytes| bytes == b"old");
+    cluster
+}
+
+#[test]
+fn an_ordered_message_waits_while_a_peer_offers_an_earlier_one() {
+    let mut cluster = lose_the_offered_message();
+    cluster.run(30);
+    cluster.diverted = |_, _, _, _| false;
+    cluster.run(8);
+    assert_eq!(delivered(&cluster, ABSENT), ["old", "new"]);
+}
+
+#[test]
+fn an_offered_message_that_never_arrives_is_skipped_once_it_has_expired() {
+    let mut cluster = lose_the_offered_message();
+    cluster.run(160);
+    assert_eq!(delivered(&cluster, ABSENT), ["new"]);
+}
+
 #[test]
 fn an_ordered_message_never_follows_one_of_a_later_generation() {
     let mut cluster = miss_one_generation(SendOptions::new().ordered());

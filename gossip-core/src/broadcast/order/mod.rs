@@ -42,7 +42,8 @@ struct Buffered {
     expires_at: Option<Instant>,
     /// The minimum number of further rounds for which it waits for earlier generations (see [`restarts`]).
     rounds_left: u8,
-    /// When this message arrived, or most recently one between it and the origin's previous buffered message.
+    /// When this message arrived, or when one between it and the origin's previous buffered message last arrived or was
+    /// offered by a peer.
     progress_at: Instant,
 }
 
@@ -59,7 +60,7 @@ pub(crate) struct ReorderBuffer {
     peak: usize,
     /// The earliest time to ask other members about earlier generations again.
     next_request_at: Instant,
-    /// When a member last answered such a request with its digest.
+    /// When a digest last arrived, which is the response to such a request.
     pub(super) answered_at: Instant,
     comparisons: Comparisons,
 }
@@ -79,7 +80,7 @@ impl ReorderBuffer {
         &self.waiting
     }
 
-    /// Handles an arriving message. The next buffered message of its origin waits for the rest of the backlog.
+    /// Handles a message that has arrived or that a peer offers. The next buffered message of its origin keeps waiting.
     pub(super) fn extend_wait_for_backlog(&mut self, now: Instant, id: MessageId) {
         let next = self.waiting.range((Bound::Excluded(id), Bound::Unbounded)).next().map(|(next, _)| *next);
         let next_of_origin = next.filter(|next| next.origin == id.origin);

@@ -3,7 +3,7 @@
 //! The first ordered message of a generation cannot name its predecessor, and fingerprints do not reveal a missed
 //! message of an earlier generation. Delivering that first message would make any such message undeliverable. A
 //! receiver that may have missed one therefore holds it, and asks other members for their digests in rounds.
-//! If those reveal missed messages, the wait starts again whenever one of them arrives.
+//! If those reveal missed messages, the wait starts again whenever one of them arrives, or a peer offers the last one.
 
 use core::time::Duration;
 

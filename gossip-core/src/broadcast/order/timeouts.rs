@@ -43,7 +43,8 @@ impl<P: Peer> Broadcast<P> {
         self.order.first_up_to(*dependency)
     }
 
-    /// Records that a peer has no further messages to offer: its fingerprint matches, or its whole digest has been read.
+    /// Records that a peer has had a chance to supply the missing messages: its fingerprint matches, its whole digest
+    /// has been read, or it has started a round of a pull mode.
     pub(in crate::broadcast) fn record_comparison(&mut self, cx: &Cx<'_, P>) {
         self.order.comparisons.record(cx.now, timing::settled_after(cx));
     }
