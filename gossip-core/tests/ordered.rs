@@ -245,7 +245,7 @@ fn a_message_of_a_restarted_sender_does_not_overtake_those_that_wait() {
     cluster.run(1);
     inject(&mut cluster, Identity::new(id(9), 2), 1, ordered(0));
 
-    cluster.run(5);
+    cluster.run(6);
     let messages = delivered(&cluster, 2);
     let order: Vec<_> = messages.iter().map(|message| (message.id.generation, message.id.sequence)).collect();
     assert_eq!(order, [(1, 1), (1, 3), (2, 1)]);

@@ -6,6 +6,7 @@ mod filters;
 mod floods;
 mod losses;
 mod order;
+mod restarts;
 mod speed;
 mod waits;
 

@@ -20,6 +20,7 @@ use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::time::Instant;
+use crate::wire::broadcast::Announcement;
 use crate::wire::{Item as _, Writer, tag};
 
 /// Maximum number of earlier generations (runs before a restart) tracked per publisher. The total across all publishers
@@ -87,9 +88,15 @@ impl Log {
         held
     }
 
-    /// Returns when this node last requested messages from an earlier generation of a message's origin.
-    pub(crate) fn last_pull_before(&self, id: MessageId) -> Option<Instant> {
-        self.generations_before(id).filter_map(|record| record.asked).max()
+    /// Whether this node tracks an earlier generation of a message's origin.
+    pub(crate) fn has_generation_before(&self, id: MessageId) -> bool {
+        self.generations_before(id).next().is_some()
+    }
+
+    /// Whether any message in a digest's entry is missing.
+    pub(crate) fn lacks_any(&self, entry: &Announcement) -> bool {
+        let last = MessageId::new(entry.origin, entry.last);
+        !self.knows(last) || self.record(last).is_some_and(|it| it.missing(entry.first, entry.last).next().is_some())
     }
 
     /// Returns when a message last arrived from an earlier generation of a message's origin.

@@ -42,6 +42,8 @@ struct Buffered {
     expires_at: Option<Instant>,
     /// The minimum number of further rounds for which it waits for earlier generations (see [`restarts`]).
     rounds_left: u8,
+    /// Whether a digest has revealed a missed message of an earlier generation.
+    follows_missed: bool,
     /// When this message arrived, or when one between it and the origin's previous buffered message last arrived or was
     /// offered by a peer.
     progress_at: Instant,
@@ -184,7 +186,16 @@ impl<P: Peer> Broadcast<P> {
         missing.dedup();
         let due = cx.now + cx.config.broadcast.ordered_wait;
         let expires_at = self.log.history.expires_at(index);
-        let mut waiting = Buffered { message, short, missing, due, expires_at, rounds_left: 0, progress_at: cx.now };
+        let mut waiting = Buffered {
+            message,
+            short,
+            missing,
+            due,
+            expires_at,
+            rounds_left: 0,
+            follows_missed: false,
+            progress_at: cx.now,
+        };
         if awaits_earlier_generations {
             self.await_earlier_generations(cx, &mut waiting);
         }
@@ -337,6 +348,7 @@ mod tests {
                 due: Instant::from_micros(due),
                 expires_at: None,
                 rounds_left: 0,
+                follows_missed: false,
                 progress_at: Instant::ZERO,
             });
         }

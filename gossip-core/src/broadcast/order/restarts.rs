@@ -5,14 +5,16 @@
 //! receiver that may have missed one therefore holds it, and asks other members for their digests in rounds.
 //! If those reveal missed messages, the wait starts again whenever one of them arrives, or a peer offers the last one.
 
+use core::ops::Bound::{Excluded, Unbounded};
 use core::time::Duration;
 
 use super::Buffered;
 use crate::broadcast::message::HistoryIndex;
 use crate::broadcast::{Broadcast, Intent, MessageId, timing};
+use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
-use crate::wire::broadcast::ShortId;
+use crate::wire::broadcast::{Announcement, ShortId};
 
 /// Number of rounds if no digest reveals a missed message. The first round can overlook messages that are still too
 /// recent for a digest.
@@ -29,14 +31,20 @@ fn earlier_generations<P: Peer>(cx: &Cx<'_, P>, id: MessageId) -> ShortId {
     ShortId::of(cx.hashes.short(id.origin()), 0)
 }
 
+/// Whether there is a member other than this node and a message's origin. Down members count, because a message can
+/// arrive before they are back after a partition.
+fn has_peer_to_ask<P: Peer>(cx: &Cx<'_, P>, id: MessageId) -> bool {
+    let is_origin_member = cx.table.find(id.origin).is_some_and(|row| cx.table.row(row).status != Status::Left);
+    let members = cx.table.live().len() + cx.table.down().len();
+    cx.config.broadcast.repair && members > 1 + usize::from(is_origin_member)
+}
+
 impl<P: Peer> Broadcast<P> {
     /// Whether an ordered message without a predecessor should wait for earlier generations of its origin.
     pub(super) fn may_follow_missed_messages(&self, cx: &Cx<'_, P>, index: HistoryIndex, id: MessageId) -> bool {
         let expires_at = self.log.history.expires_at(index);
         let may_expire = expires_at.is_some_and(|at| at <= cx.now + cx.config.broadcast.ordered_wait);
-        // After a partition, the other members may still count as down when the message arrives.
-        let has_peer_to_ask = cx.config.broadcast.repair && cx.table.live().len() + cx.table.down().len() > 2;
-        self.log.is_first_ordered(id) && self.may_have_restarted(cx, id) && has_peer_to_ask && !may_expire
+        self.log.is_first_ordered(id) && self.may_have_restarted(cx, id) && has_peer_to_ask(cx, id) && !may_expire
     }
 
     /// Whether a message's origin may have an earlier generation whose messages this node expects.
@@ -48,7 +56,7 @@ impl<P: Peer> Broadcast<P> {
         let joined = self.joined.unwrap_or(cx.now);
         let is_resuming = cx.now < joined + cx.config.broadcast.ordered_wait && self.log.heads.expects_at(joined);
 
-        has_seen_restart || is_resuming || self.log.last_pull_before(id).is_some()
+        has_seen_restart || is_resuming || self.log.has_generation_before(id)
     }
 
     /// Adds the earlier generations to the dependencies of a message, and starts the first round.
@@ -58,12 +66,31 @@ impl<P: Peer> Broadcast<P> {
         self.start_round(cx, waiting);
     }
 
+    /// Handles an entry of a peer's digest. Its messages count even if the pull request has no space for them yet.
+    pub(in crate::broadcast) fn handle_offer(&mut self, cx: &Cx<'_, P>, entry: &Announcement) {
+        if self.order.waiting.is_empty() || !self.log.lacks_any(entry) {
+            return;
+        }
+        let later = self.order.waiting.range((Excluded(MessageId::new(entry.origin, u64::MAX)), Unbounded)).next();
+        let later = later.map(|(id, _)| *id).filter(|id| id.origin == entry.origin.id);
+        if let Some(waiting) = later.and_then(|id| self.order.waiting.get_mut(&id)) {
+            waiting.follows_missed = true;
+        }
+
+        // The peer may lack a message within its range, but it has the last one. Failed requests for that message
+        // therefore show only packet loss.
+        let last = MessageId::new(entry.origin, entry.last);
+        if !self.log.knows(last) {
+            self.order.extend_wait_for_backlog(cx.now, last);
+        }
+    }
+
     /// Handles the timeout of a buffered message. Returns `false` if it was not waiting for earlier generations.
     pub(super) fn end_round(&mut self, cx: &mut Cx<'_, P>, id: MessageId) -> bool {
         let ordered_wait = cx.config.broadcast.ordered_wait;
-        let is_pulling = self.log.last_pull_before(id).is_some_and(|at| cx.now < self.wait_ends_at(cx, id, at));
+        let follows_missed = self.order.waiting.get(&id).is_some_and(|waiting| waiting.follows_missed);
         // A message that no peer has is pulled again for as long as the history lists its neighbours.
-        let is_catching_up = is_pulling && self.gives_up_at(cx, id).is_some_and(|at| cx.now < at);
+        let is_catching_up = follows_missed && self.gives_up_at(cx, id).is_some_and(|at| cx.now < at);
         let dependency = earlier_generations(cx, id);
         if !is_catching_up && !self.order.dependents.contains(&(dependency, id)) {
             return false;

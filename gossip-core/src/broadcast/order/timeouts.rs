@@ -69,7 +69,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Returns the earliest end of a message's wait that began at `since`. It lasts for `broadcast.ordered_wait`, and
     /// until the peers have had enough chances to supply the missing messages.
-    pub(super) fn wait_ends_at(&self, cx: &Cx<'_, P>, id: MessageId, since: Instant) -> Instant {
+    fn wait_ends_at(&self, cx: &Cx<'_, P>, id: MessageId, since: Instant) -> Instant {
         let ends_at = since + cx.config.broadcast.ordered_wait;
         if self.peers_may_help(cx, id) && !self.order.comparisons.are_conclusive_after(since) {
             ends_at.max(cx.now + timing::settled_after(cx))
