@@ -21,7 +21,7 @@ fn the_message_waits_although_its_sender_has_left() {
     cluster.run(1);
     publish(&mut cluster, SENDER, b"new");
     cluster.run(1);
-    _ = cluster.with(SENDER, |node, now| node.leave(now));
+    cluster.with(SENDER, |node, now| node.leave(now));
     cluster.until(20, "the sender has left", |cluster| cluster.status(SENDER, ABSENT) == Some(Status::Left));
 
     cluster.diverted = |_, _, to, packet| to == ABSENT && contains(packet, b"old");
