@@ -15,6 +15,7 @@ mod bad_input;
 mod batches;
 mod catalogue;
 mod committee;
+mod committee_events;
 mod conditional_writes;
 mod configuration_page;
 mod data_dir;

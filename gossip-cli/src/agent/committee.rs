@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use gossip_api::current::{self as api, Event};
 use gossip_committee::registry::{Outcome, Poll, Registry};
@@ -12,23 +14,63 @@ use gossip_mesh::internal::CommitteeExt as _;
 
 use crate::agent::feed::Feed;
 use crate::profile::Profile;
+use crate::task;
 
-/// Reports changes for as long as the node runs.
-pub(super) async fn report(committee: Committee, feed: Feed) {
-    let mut changes = committee.changes();
-    let mut reporter = Reporter { feed, leaders: BTreeMap::new(), open: None, mode: Mode::None };
-    let mut logged = log_grave(committee.troubles(), &[]);
-    while changes.next().await {
-        logged = log_grave(committee.troubles(), &logged);
-        // Do not emit events for old decisions while this agent is catching up.
-        let is_following = committee.is_following();
-        committee.inspect(|layer, node| {
-            reporter.mode(layer.mode(node));
-            if let Some(registry) = layer.machine().filter(|_| is_following) {
-                reporter.leaders(registry, &node.members());
-                reporter.decisions(registry);
+/// Maximum time for which a new subscriber waits for the state of the committee.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Compares the committee's state with the one reported last, and emits the differences.
+#[derive(Clone)]
+pub(super) struct Reporter {
+    committee: Committee,
+    reported: Arc<Mutex<Reported>>,
+}
+
+impl Reporter {
+    pub(super) fn new(committee: Committee, feed: Feed) -> Self {
+        let known_at_start = committee.inspect(|layer, _| layer.id());
+        let reported = Reported { feed, leaders: BTreeMap::new(), proposals: None, known_at_start, mode: Mode::None };
+        Self { committee, reported: Arc::new(Mutex::new(reported)) }
+    }
+
+    /// Reports the current state, and then its changes for as long as the node runs.
+    pub(super) fn start(self) {
+        let mut changes = self.committee.changes();
+        self.report();
+        task::spawn(async move {
+            let mut logged = log_grave(self.committee.troubles(), &[]);
+            while changes.next().await {
+                logged = log_grave(self.committee.troubles(), &logged);
+                self.report();
             }
         });
+    }
+
+    /// Follows the committee, and waits until every later change will be reported.
+    ///
+    /// If the state does not arrive in time, the proposals that are open when it does arrive are reported.
+    pub(super) async fn follow(&self) {
+        match tokio::time::timeout(CATCH_UP_TIMEOUT, self.committee.known(|_, _| ())).await {
+            Ok(_) => self.report(),
+            Err(_) => self.reported().known_at_start = None,
+        }
+    }
+
+    fn report(&self) {
+        let mut reported = self.reported();
+        // Do not emit events for old decisions while this agent is catching up.
+        let is_following = self.committee.is_following();
+        self.committee.inspect(|layer, node| {
+            reported.mode(layer.mode(node));
+            if let (true, Some(id), Some(registry)) = (is_following, layer.id(), layer.machine()) {
+                reported.leaders(registry, &node.members());
+                reported.decisions(id, registry);
+            }
+        });
+    }
+
+    fn reported(&self) -> MutexGuard<'_, Reported> {
+        self.reported.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -40,16 +82,26 @@ fn log_grave(mut troubles: Vec<Trouble>, logged: &[Trouble]) -> Vec<Trouble> {
 }
 
 /// The state as reported last.
-struct Reporter {
+struct Reported {
     feed: Feed,
     /// The leader of each role, and its token.
     leaders: BTreeMap<String, (NodeId, u64)>,
-    /// The proposals without an outcome, and the number of the next one.
-    open: Option<(BTreeSet<u64>, u64)>,
+    proposals: Option<Proposals>,
+    /// The committee that the agent knew at startup. A previous run may have reported its open proposals.
+    known_at_start: Option<u64>,
     mode: Mode,
 }
 
-impl Reporter {
+/// A summary of one committee's proposals.
+struct Proposals {
+    committee: u64,
+    /// The proposals without an outcome.
+    open: BTreeSet<u64>,
+    /// The number of the next proposal.
+    next: u64,
+}
+
+impl Reported {
     /// Reports each role that has another leader than before.
     fn leaders(&mut self, registry: &Registry, members: &Members<'_, SocketAddr>) {
         let roles = registry.locks.roles();
@@ -69,16 +121,18 @@ impl Reporter {
         self.leaders = now;
     }
 
-    /// Emits an event for each new or newly decided proposal. The first call only records a baseline.
-    fn decisions(&mut self, registry: &Registry) {
+    /// Emits an event for each new or newly decided proposal. In the first state of a committee, outcomes are history.
+    fn decisions(&mut self, committee: u64, registry: &Registry) {
         let polls = || registry.polls.iter();
         let open = polls().filter(|(_, poll)| poll.outcome == Outcome::Open).map(|(id, _)| id).collect();
         let next = polls().next_back().map_or(0, |(id, _)| id + 1);
-        if let Some((before, from)) = self.open.replace((open, next)) {
-            let is_news = |id: &u64, poll: &Poll| *id >= from || before.contains(id) && poll.outcome != Outcome::Open;
-            for (id, poll) in polls().filter(|(id, poll)| is_news(id, poll)) {
-                self.feed.emit(Event::Decision { id, outcome: outcome_name(poll.outcome) }.into());
-            }
+        let before = self.proposals.replace(Proposals { committee, open, next });
+        let is_news = |id: u64, poll: &Poll| match before.as_ref().filter(|before| before.committee == committee) {
+            Some(before) => id >= before.next || before.open.contains(&id) && poll.outcome != Outcome::Open,
+            None => poll.outcome == Outcome::Open && self.known_at_start != Some(committee),
+        };
+        for (id, poll) in polls().filter(|(id, poll)| is_news(*id, poll)) {
+            self.feed.emit(Event::Decision { id, outcome: outcome_name(poll.outcome) }.into());
         }
     }
 

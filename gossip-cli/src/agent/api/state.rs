@@ -24,6 +24,7 @@ use super::keys::shared_lines::SharedLines;
 use super::lists::Lists;
 use super::result_streams::ResultStreams;
 use super::uploads::Uploads;
+use crate::agent::committee::Reporter;
 use crate::agent::feed::Feed;
 use crate::agent::hooks;
 use crate::agent::questions::Questions;
@@ -64,6 +65,7 @@ pub(in crate::agent) struct State {
     /// Held by the client that reads the inbox.
     pub(super) inbox_reader: Arc<tokio::sync::Mutex<()>>,
     pub(in crate::agent) committee: Committee,
+    pub(in crate::agent) reporter: Reporter,
     /// The outcomes of the handlers of queries.
     pub(in crate::agent) queries: Arc<hooks::Counts>,
     pub(super) questions: Questions,
@@ -87,6 +89,7 @@ impl State {
         uses_local_key: bool,
         reload_requests: mpsc::Sender<ReloadRequest>,
     ) -> Result<Self, Failure> {
+        let feed = Feed::new(mesh);
         Ok(Self {
             me: mesh.id(),
             handle: mesh.handle().clone(),
@@ -118,7 +121,8 @@ impl State {
             watch_lines: SharedLines::default(),
             lock_queues: Arc::default(),
             committee: mesh.committee(),
-            feed: Feed::new(mesh),
+            reporter: Reporter::new(mesh.committee(), feed.clone()),
+            feed,
             mesh: mesh.clone(),
             leave: Notify::new(),
             reload_requests,

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use gossip_api::current::{
-    Decision, EventKind, GetCommittee, GetInfo, Json as _, ListDecisions, Mode, Outcome, WatchEvents,
-};
+use gossip_api::current::{Decision, EventKind, GetInfo, Json as _, ListDecisions, Outcome, WatchEvents};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
@@ -17,9 +15,7 @@ use super::link::{Link, RECONNECT};
 use crate::exit::{Code, Failure};
 use crate::task;
 
-/// Polling interval until a committee exists. The agent emits no events for a bootstrap or its initial proposals.
-const FOUNDING_CHECK: Duration = Duration::from_millis(250);
-/// Maximum interval between polls for proposals. The agent emits no events for those that it sees while catching up.
+/// Maximum interval between polls for proposals. An outcome in the agent's first state of a committee has no event.
 const RECHECK: Duration = Duration::from_secs(5);
 
 pub(super) struct Proposals {
@@ -58,9 +54,6 @@ impl Proposals {
     /// Looks at the proposals after each change, until the agent fails.
     async fn watch(&self) -> Result<(), Failure> {
         let client = self.link.client()?;
-        while client.call(&GetCommittee).await?.mode == Mode::None {
-            sleep(FOUNDING_CHECK).await;
-        }
         let me = client.call(&GetInfo).await?.typed.name;
         let mut changes = match client.stream(&filled!(WatchEvents { kind: vec![EventKind::Decision] })).await {
             // An agent that refuses waits is polled.
