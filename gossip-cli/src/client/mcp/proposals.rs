@@ -1,6 +1,6 @@
 //! Watches the committee proposals that concern the model, and turns them into events for the `wait` tool.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
@@ -18,11 +18,28 @@ use crate::task;
 /// Maximum interval between polls for proposals. An outcome in the agent's first state of a committee has no event.
 const RECHECK: Duration = Duration::from_secs(5);
 
+/// Open proposals by their numbers, each as it was last listed. `None` until a proposal is first listed.
+type Known = BTreeMap<u64, Option<Listed>>;
+
+/// What distinguishes two proposals with one number. A restored committee numbers its proposals from 1 again.
+struct Listed {
+    by: String,
+    text: String,
+    has_voted: bool,
+}
+
+impl Listed {
+    /// Whether these can be two states of one proposal. A vote can change, but it is never withdrawn.
+    fn precedes(&self, later: &Self) -> bool {
+        self.by == later.by && self.text == later.text && (later.has_voted || !self.has_voted)
+    }
+}
+
 pub(super) struct Proposals {
     link: Link,
     notices: Backlog,
     /// The open proposals that the model knows of, or has an event for.
-    known: Mutex<BTreeSet<u64>>,
+    known: Mutex<Known>,
     started: Once,
 }
 
@@ -47,7 +64,7 @@ impl Proposals {
 
     /// Notes that the model has made a proposal or votes on it. Only its outcome is news then.
     pub(super) async fn note_known(&self, id: u64) {
-        self.known.lock().await.insert(id);
+        self.known.lock().await.insert(id, None);
         self.notices.withdraw(|event| is_request(event, id));
     }
 
@@ -80,7 +97,7 @@ impl Proposals {
             }
         }
         // The committee forgets old proposals.
-        known.retain(|id| decisions.first().is_none_or(|oldest| *id >= oldest.id));
+        known.retain(|id, _| decisions.first().is_none_or(|oldest| *id >= oldest.id));
         Ok(())
     }
 }
@@ -91,29 +108,34 @@ fn is_request(event: &Value, id: u64) -> bool {
 }
 
 /// The event for a proposal that newly needs the vote of `me`, or for the outcome of one that concerns `me`.
-fn news(known: &mut BTreeSet<u64>, me: &str, decision: &Decision) -> Option<Value> {
+fn news(known: &mut Known, me: &str, decision: &Decision) -> Option<Value> {
     let Decision { id, by, text, outcome, .. } = decision;
     if *outcome != Outcome::Open {
-        let mut event = known.remove(id).then(|| decision.to_json())?;
+        let mut event = known.remove(id).map(|_| decision.to_json())?;
         event["event"] = "decision".into();
         return Some(event);
     }
     let ballot = decision.votes.iter().find(|ballot| ballot.member == me);
-    let is_new = (ballot.is_some() || by == me) && known.insert(*id);
+    if ballot.is_none() && by != me {
+        return None;
+    }
     let needs_vote = ballot.is_some_and(|ballot| ballot.vote.is_none());
+    let listed = Listed { by: by.clone(), text: text.clone(), has_voted: ballot.is_some() && !needs_vote };
+    let is_new = known.get(id).is_none_or(|before| before.as_ref().is_some_and(|before| !before.precedes(&listed)));
+    known.insert(*id, Some(listed));
     (is_new && needs_vote).then(|| json!({ "event": "proposal", "id": id, "by": by, "text": text }))
 }
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::current::Ballot;
+    use gossip_api::current::{Ballot, Choice};
 
     use super::*;
 
     #[test]
     fn a_voter_hears_once_of_a_proposal_and_of_its_outcome_and_a_proposer_of_the_outcome() {
         let heard = |me: &str| {
-            let mut known = BTreeSet::new();
+            let mut known = Known::new();
             let events = [Outcome::Open, Outcome::Open, Outcome::Accepted, Outcome::Accepted].map(|outcome| {
                 let votes = vec![Ballot { member: "voter".into(), vote: None, reason: None }];
                 news(&mut known, me, &Decision { id: 1, by: "proposer".into(), outcome, votes, ..Decision::default() })
@@ -123,5 +145,20 @@ mod tests {
         assert_eq!(heard("voter"), ["proposal", "decision"]);
         assert_eq!(heard("proposer"), ["decision"]);
         assert!(heard("other").is_empty());
+    }
+
+    #[test]
+    fn a_voter_hears_of_another_proposal_with_the_same_number() {
+        let mut known = Known::new();
+        let mut hears = |text: &str, vote| {
+            let votes = vec![Ballot { member: "voter".into(), vote, reason: None }];
+            let open = Decision { id: 1, text: text.into(), outcome: Outcome::Open, votes, ..Decision::default() };
+            news(&mut known, "voter", &open).is_some()
+        };
+        assert!(hears("paint", None));
+        assert!(hears("move", None), "the text differs");
+        assert!(!hears("move", None));
+        assert!(!hears("move", Some(Choice::Yes)));
+        assert!(hears("move", None), "the vote is gone");
     }
 }
