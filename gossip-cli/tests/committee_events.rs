@@ -1,4 +1,4 @@
-//! Which proposals an agent reports as events when it first sees the state of a committee.
+//! What an agent reports as events when it first sees the state of a committee.
 
 use std::time::{Duration, Instant};
 
@@ -34,6 +34,18 @@ fn next(events: &Lines) -> Value {
     json!([event["id"], event["outcome"]])
 }
 
+/// Returns a handler that appends the events of one kind to a file.
+fn handler(site: &Site, kind: &str) -> String {
+    format!("{kind}=cat >> '{}'", site.arg("handled"))
+}
+
+/// Waits for the first event that the [`handler`] receives.
+fn first_handled(site: &Site) -> Value {
+    let handled = || std::fs::read_to_string(site.path("handled")).unwrap_or_default();
+    until("the handler's output", || handled().contains('\n'));
+    serde_json::from_str(handled().lines().next().unwrap()).unwrap()
+}
+
 #[test]
 fn an_agent_that_finds_a_committee_reports_its_open_proposals_and_no_old_outcome() {
     let site = Site::new();
@@ -56,10 +68,10 @@ fn a_stream_waits_for_the_committee_and_reports_open_proposals_if_it_began_witho
     other.run(&["committee"]).ok();
     other.signal(Signal::TERM);
     other.ended();
-    let other = site.start("b", &args);
-    other.wait_for_alive(&["a", "b"]);
 
+    // The restarted agent knows of the committee from its disk, but cannot get the state.
     seat.signal(Signal::STOP);
+    let other = site.start("b", &args);
     let asked = Instant::now();
     let events = decisions(&other);
     assert!(asked.elapsed() >= Duration::from_secs(1), "the stream began without waiting for the committee");
@@ -75,17 +87,14 @@ fn a_restarted_seat_runs_its_handler_only_for_new_proposals() {
     seat.signal(Signal::TERM);
     seat.ended();
 
-    let handler = format!("decision=cat >> '{}'", site.arg("handled"));
-    let seat = site.start("a", &["--data-dir", &data, "--on-event", &handler]);
+    let seat = site.start("a", &["--data-dir", &data, "--on-event", &handler(&site, "decision")]);
     propose(&seat);
-    let handled = || std::fs::read_to_string(site.path("handled")).unwrap_or_default();
-    until("the handler's output", || handled().ends_with('\n'));
-    let first: Value = serde_json::from_str(handled().lines().next().unwrap()).unwrap();
+    let first = first_handled(&site);
     assert_eq!((&first["id"], &first["outcome"]), (&json!(3), &json!("open")));
 }
 
 #[test]
-fn a_proposal_is_reported_after_the_committee_was_replaced() {
+fn all_proposals_of_a_restored_committee_are_reported() {
     let site = Site::new();
     let seat = seat_with_proposals(&site, &[]);
     let other = site.start("b", &["--join", seat.addr()]);
@@ -98,6 +107,29 @@ fn a_proposal_is_reported_after_the_committee_was_replaced() {
     other.signal(Signal::STOP);
     seat.run(&["snapshot", "restore", "--force", &snapshot]).ok();
     propose(&seat);
+    seat.run(&["vote", "1", "yes"]).ok();
+    propose(&seat);
     other.signal(Signal::CONT);
-    assert_eq!(next(&events), json!([1, "open"]));
+    assert_eq!([next(&events), next(&events)], [json!([1, "accepted"]), json!([2, "open"])]);
+}
+
+#[test]
+fn a_restarted_seat_gives_its_handler_the_name_of_the_leader() {
+    let site = Site::new();
+    let leader = site.start("a", &["--data-dir", &site.arg("a.data")]);
+    let args = ["--data-dir", &site.arg("b.data"), "--join", leader.addr()];
+    let mut seat = site.start("b", &args);
+    leader.wait_for_alive(&["a", "b"]);
+    leader.run(&["committee", "a", "b"]).ok();
+    let election = leader.stream(&["elect", "primary"]);
+    election.next("the role", |line| line["event"] == "granted");
+    seat.run(&["locks"]).ok();
+    seat.signal(Signal::TERM);
+    seat.ended();
+
+    let handler = handler(&site, "leader");
+    leader.signal(Signal::STOP);
+    let _seat = site.start("b", &[&args[..], &["--on-event", &handler]].concat());
+    leader.signal(Signal::CONT);
+    assert_eq!(first_handled(&site)["leader"], "a");
 }

@@ -9,6 +9,7 @@ use gossip_api::current::{self as api, Event};
 use gossip_committee::registry::{Outcome, Poll, Registry};
 use gossip_committee::{Mode, Trouble};
 use gossip_core::{Members, NodeId};
+use gossip_mesh::Mesh;
 use gossip_mesh::committee::Committee;
 use gossip_mesh::internal::CommitteeExt as _;
 
@@ -29,14 +30,28 @@ pub(super) struct Reporter {
 impl Reporter {
     pub(super) fn new(committee: Committee, feed: Feed) -> Self {
         let known_at_start = committee.inspect(|layer, _| layer.id());
-        let reported = Reported { feed, leaders: BTreeMap::new(), proposals: None, known_at_start, mode: Mode::None };
+        let reported = Reported {
+            feed,
+            leaders: BTreeMap::new(),
+            proposals: None,
+            known_at_start,
+            has_joined: false,
+            mode: Mode::None,
+        };
         Self { committee, reported: Arc::new(Mutex::new(reported)) }
     }
 
     /// Reports the current state, and then its changes for as long as the node runs.
-    pub(super) fn start(self) {
+    pub(super) fn start(self, mesh: Mesh) {
         let mut changes = self.committee.changes();
         self.report();
+        let reporter = self.clone();
+        task::spawn(async move {
+            if mesh.ready().await.is_ok() {
+                reporter.reported().has_joined = true;
+                reporter.report();
+            }
+        });
         task::spawn(async move {
             let mut logged = log_grave(self.committee.troubles(), &[]);
             while changes.next().await {
@@ -89,6 +104,8 @@ struct Reported {
     proposals: Option<Proposals>,
     /// The committee that the agent knew at startup. A previous run may have reported its open proposals.
     known_at_start: Option<u64>,
+    /// Whether the agent has completed its startup, in which it learns the names of the members.
+    has_joined: bool,
     mode: Mode,
 }
 
@@ -109,6 +126,11 @@ impl Reported {
             Some((name.text.clone(), (lock.claims.front()?.id.member, lock.token)))
         };
         let now: BTreeMap<String, (NodeId, u64)> = roles.filter_map(leader).collect();
+        // A seat reads the leaders from its log before it has joined and learned their names.
+        let is_named = |id: NodeId| members.get(id).is_some_and(|member| !member.metadata.is_empty());
+        if !self.has_joined && !now.values().all(|(leader, _)| is_named(*leader)) {
+            return;
+        }
         let before = std::mem::take(&mut self.leaders);
         for role in before.keys().filter(|role| !now.contains_key(*role)) {
             self.feed.emit(Event::Leader { role: role.clone(), leader: None, token: None }.into());
@@ -121,14 +143,17 @@ impl Reported {
         self.leaders = now;
     }
 
-    /// Emits an event for each new or newly decided proposal. In the first state of a committee, outcomes are history.
+    /// Emits an event for each new or newly decided proposal.
     fn decisions(&mut self, committee: u64, registry: &Registry) {
         let polls = || registry.polls.iter();
         let open = polls().filter(|(_, poll)| poll.outcome == Outcome::Open).map(|(id, _)| id).collect();
         let next = polls().next_back().map_or(0, |(id, _)| id + 1);
         let before = self.proposals.replace(Proposals { committee, open, next });
-        let is_news = |id: u64, poll: &Poll| match before.as_ref().filter(|before| before.committee == committee) {
+        let is_news = |id: u64, poll: &Poll| match &before {
+            // A restored committee begins without proposals.
+            Some(before) if before.committee != committee => true,
             Some(before) => id >= before.next || before.open.contains(&id) && poll.outcome != Outcome::Open,
+            // The outcomes in the first state may be of any age.
             None => poll.outcome == Outcome::Open && self.known_at_start != Some(committee),
         };
         for (id, poll) in polls().filter(|(id, poll)| is_news(*id, poll)) {
