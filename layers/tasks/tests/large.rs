@@ -11,17 +11,19 @@ use crate::cluster::{MS, S, skill};
 
 const LEN: usize = 100_000;
 
-/// Members whose workers return their input twice.
+/// Members whose workers repeat their input, by default twice.
 struct Cluster {
     world: World,
     /// The results that the origins had when they were told of the end.
     ends: BTreeMap<TaskId, State>,
     most_bytes: usize,
+    /// How often a result repeats the input.
+    repeats: usize,
 }
 
 impl Cluster {
     fn new(seed: u64, stream: Option<usize>, max_bytes: &[usize]) -> Self {
-        let mut cluster = Self { world: World::new(seed), ends: BTreeMap::new(), most_bytes: 0 };
+        let mut cluster = Self { world: World::new(seed), ends: BTreeMap::new(), most_bytes: 0, repeats: 2 };
         for (member, &max_bytes) in max_bytes.iter().enumerate() {
             let mut settings = cluster.world.settings(member);
             settings.config.transport.stream = stream;
@@ -60,7 +62,8 @@ impl Application for Cluster {
         while let Some(output) = self.world.poll(member) {
             match output {
                 Output::Task(News::Run { id, task, .. }) => {
-                    self.with(member, |tasks, node, now| tasks.end(node, now, id, Ok(&task.payload.repeat(2))));
+                    let result = task.payload.repeat(self.repeats);
+                    self.with(member, |tasks, node, now| tasks.end(node, now, id, Ok(&result)));
                 }
                 Output::Task(News::Ended(id)) => {
                     let state = self.state(member, id).unwrap();
@@ -106,6 +109,32 @@ fn a_worker_that_keeps_a_copy_gets_the_input_once() {
     assert!(is_right(cluster.ends.get(&id), 1));
     // The input, the copy of the result, and a probe.
     assert!(cluster.world.bytes(0) < 3 * LEN as u64 + 70_000, "{}", cluster.world.bytes(0));
+}
+
+#[test]
+fn the_input_of_a_finished_task_is_not_copied_and_every_replica_has_the_outcome() {
+    const LONG: usize = 20 * LEN;
+    for seed in 0..12 {
+        let worker = seed as usize % 3;
+        let mut cluster = Cluster::new(seed, Some(1 << 16), &[256 << 20; 3]);
+        cluster.repeats = 0;
+        cluster.work(worker);
+        cluster.run(S);
+        let task = Task::new(skill(), &input(1).repeat(20));
+        let id = cluster.with(0, |tasks, node, now| tasks.submit(node, now, task)).unwrap();
+        let sent = |cluster: &Cluster| (0..3).map(|member| cluster.world.bytes(member)).sum::<u64>();
+        while !cluster.ends.contains_key(&id) {
+            cluster.run(10 * MS);
+        }
+
+        let before = sent(&cluster);
+        cluster.run(10 * S);
+        assert!(sent(&cluster) - before < LONG as u64 / 4, "seed {seed}");
+        for member in 0..3 {
+            assert!(matches!(cluster.state(member, id), Some(State::Ended { outcome: Outcome::Done, .. })));
+            assert!(cluster.with(member, |tasks, _, _| tasks.bytes()) < LEN, "{member} still reserves the input");
+        }
+    }
 }
 
 #[test]

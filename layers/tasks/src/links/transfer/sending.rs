@@ -13,7 +13,7 @@ use gossip_core::{CommandError, Instant, Node, NodeId};
 use super::Transfers;
 use crate::links::outbox::{SEND_RETRY_DELAY, Sent};
 use crate::links::send::Failure;
-use crate::task::TaskId;
+use crate::task::{Outcome, Record, TaskId};
 use crate::tasks::{PORT, Tasks};
 use crate::wire::{Begin, Body, Message, PIECE_HEADER, Reply, digest, encode_piece};
 
@@ -113,6 +113,7 @@ impl Tasks {
             if !self.cluster.is_live(to) {
                 self.forget_transfers(to);
             } else if self.version(to).is_some() {
+                self.restart_outdated_copy(to);
                 while let Some(queued) = self.next_transfer(to) {
                     self.begin(to, queued);
                 }
@@ -122,6 +123,19 @@ impl Tasks {
         }
         self.transfers.has_new = false;
         self.transfers.outgoing.retain(|_, peer| peer.messages().next().is_some() || !peer.copies.is_empty());
+    }
+
+    /// Replaces the active transfer if it copies the input of a task that has succeeded since, and so has no input.
+    /// The new transfer makes the receiver release the memory that it has reserved.
+    fn restart_outdated_copy(&mut self, to: NodeId) {
+        if let Some(peer) = self.transfers.outgoing.get_mut(&to)
+            && let Some(Active { queued: Queued { sent: Sent::Copies(ids), .. }, is_input: true, .. }) = &peer.active
+            && let [id] = ids[..]
+            && self.store.get(id).and_then(Record::outcome) == Some(Outcome::Done)
+        {
+            peer.active = None;
+            peer.copies.insert(id);
+        }
     }
 
     /// Returns the next message for a member, unless a transfer to it is active.
